@@ -230,6 +230,12 @@ let package = Package(
             ]),
         library("Sources/Client/RollingCore"),
         library(
+            "Sources/Client/Changes",
+            [
+                "EtcdWire", "KVClient", "KVCore", "KVRollouts", "MartletSettings",
+                "MartletValidation",
+            ]),
+        library(
             "Sources/Client/ClientCommand",
             [
                 "ArgumentParser", "KVClient", "MartletFileAccess", "MartletSettings",
@@ -241,7 +247,8 @@ let package = Package(
                 "ArgumentParser", "CMartletGuard", "CMartletServiceProcess", "CMartletTime",
                 "Crypto", "EtcdBackup",
                 "EtcdMessages", "EtcdWire", "KVClient", "KVCore", "KVDiscovery", "KVRollouts",
-                "MartletByteCoding", "MartletCertificates", "MartletClientCommand",
+                "MartletByteCoding", "MartletCertificates", "MartletChanges",
+                "MartletClientCommand",
                 "MartletConfigDocuments", "MartletConsulRecords", "MartletDataDirectory",
                 "MartletDurableLog", "MartletFileAccess", "MartletHTTP1Client",
                 "MartletHTTP1Server",
@@ -420,7 +427,8 @@ let package = Package(
             [
                 "EtcdBackup", "EtcdMessages", "EtcdWire", "KVClient", "KVCore", "KVDiscovery",
                 "KVServer", "MartletAgentCore", "MartletByteCoding", "MartletCertificates",
-                "MartletClientCommand", "MartletConfigDocuments", "MartletDurableLog",
+                "MartletChanges", "MartletClientCommand", "MartletConfigDocuments",
+                "MartletDurableLog",
                 "MartletFuzzing", "MartletGoTemplate", "MartletHTTP2", "MartletRaftCore",
                 "MartletReplica", "MartletTestSupport", "MartletValidation", "NIOCore", "NIOHPACK",
                 "kvctl",
@@ -479,10 +487,12 @@ let package = Package(
         tests(
             "Tests/kvctlTests",
             [
-                "ArgumentParser", "CMartletGuard", "EtcdWire", "KVClient", "KVDiscovery",
-                "MartletClientCommand", "MartletFileAccess", "MartletJSONCoding", "MartletLineDiff",
-                "MartletRollingCore", "MartletSettings", "MartletTestSupport", "kvctl",
-            ]),
+                "ArgumentParser", "CMartletGuard", "EtcdMessages", "EtcdWire", "KVClient", "KVCore",
+                "KVDiscovery", "KVRollouts", "MartletChanges", "MartletClientCommand",
+                "MartletFileAccess", "MartletJSONCoding", "MartletLineDiff",
+                "MartletRollingCore", "MartletSettings", "MartletTestSupport", "SwiftProtobuf",
+                "kvctl",
+            ], exclude: ["Writes/Cases"]),
     ],
     swiftLanguageModes: [.v6]
 )
@@ -498,7 +508,8 @@ func scriptSettings(_ module: String) -> [SwiftSetting] {
     guard Context.environment["MARTLET_SCRIPT_BUILD"] != nil else { return [] }
     // Optimization triples the time to compile, and the speed of these modules does not matter.
     let unoptimized: Set<String> = [
-        "KVConfiguration", "KVRollouts", "MartletClientCommand", "MartletClientGuide",
+        "KVConfiguration", "KVRollouts", "MartletChanges", "MartletClientCommand",
+        "MartletClientGuide",
         "MartletManualSupport", "MartletProcessSupport", "ProviderProbe", "greeter", "kvagent",
         "kvctl",
     ]

@@ -4,7 +4,8 @@
 // `tree`, `edit`, `import`, `export`, `history` and `doctor`.
 //
 // Guarantees. Data goes to stdout and everything else to stderr. The exit codes are listed in the
-// help. No write is sent twice: if its outcome is unknown, kvctl reports that and exits with 3.
+// help. If the outcome of a write is unknown, kvctl reports that and exits with 3. Only an import
+// sends a write again, after a read has shown that it is missing.
 // Values are bytes and are printed unchanged, except with `--hex` or in a table.
 //
 // Each directory holds one family of commands. `Input/` parses arguments and `Output/` formats
@@ -14,6 +15,7 @@ import ArgumentParser
 import CMartletGuard
 import Glibc
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletFileAccess
 import MartletServiceProcess
@@ -64,51 +66,62 @@ enum Entry {
         if arguments[0] == CompletionScript.request {
             return await NameCompletion.run(Array(arguments.dropFirst()))
         }
-        let arguments: [String] = ArgumentRewriting.rewrite(arguments)
         do {
-            try UsageHints.checkWait(in: arguments)
-            var command = try KVCtl.parseAsRoot(arguments)
+            var command: any ParsableCommand = try parse(arguments)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
             } else {
                 try command.run()
             }
             return ExitStatus.success
-        } catch let failure as CommandFailure {
-            if !failure.text.isEmpty { Output.printError(lines: failure.lines, as: .error) }
-            return failure.status
-        } catch let error as FileError {
-            Output.printError(lines: [error.description], as: .error)
-            return ExitStatus.failure
-        } catch let error as KVClientError {
-            Output.printError(lines: [error.description], as: .error)
-            return ExitStatus.of(error)
         } catch {
-            return report(error, parsing: arguments)
+            let failure: CommandFailure = failure(for: error, of: arguments)
+            if failure.status == ExitStatus.success {
+                printHelp(KVCtl.fullMessage(for: error), isBrief: arguments.contains("-h"))
+            } else if !failure.text.isEmpty {
+                Output.printError(lines: failure.lines, as: .error)
+            }
+            return failure.status
         }
     }
 
-    /// Prints what the argument parser threw: requested help, or a usage error.
-    private static func report(_ error: any Error, parsing arguments: [String]) -> Int32 {
-        let text = KVCtl.fullMessage(for: error)
+    static func parse(_ typed: [String]) throws -> any ParsableCommand {
+        let arguments: [String] = ArgumentRewriting.rewrite(typed)
+        try UsageHints.checkWait(in: arguments)
+        try UsageHints.checkLockName(in: arguments)
+        return try KVCtl.parseAsRoot(arguments)
+    }
+
+    /// The message and the exit code of an error. The parser also throws for a request of the help.
+    static func failure(for error: any Error, of typed: [String]) -> CommandFailure {
+        switch error {
+        case let failure as CommandFailure: return failure
+        case let error as ChangeError: return CommandFailure(error)
+        case let incomplete as IncompleteChange: return CommandFailure(incomplete.cause)
+        case let error as FileError: return CommandFailure(error.description)
+        case let error as KVClientError:
+            return CommandFailure(error.description, status: ExitStatus.of(error))
+        default: break
+        }
+        let arguments: [String] = ArgumentRewriting.rewrite(typed)
         switch KVCtl.exitCode(for: error) {
         case .success:
-            if let failure = UsageHints.mistakenHelp(in: arguments) {
-                Output.printError(lines: failure.lines, as: .error)
-                return failure.status
-            }
-            let output: String =
-                CompletionScript.addingNames(to: text)
-                ?? (arguments.contains("-h") ? HelpLayout.brief(text) : HelpLayout.full(text))
-            Output.write(output + "\n")
-            return ExitStatus.success
+            return UsageHints.mistakenHelp(in: arguments)
+                ?? CommandFailure("", status: ExitStatus.success)
         case .validationFailure:
-            let failure: CommandFailure = .usage(error, of: KVCtl.self, arguments: arguments)
-            Output.printError(lines: UsageHints.lines(of: failure, arguments), as: .error)
-            return failure.status
-        case let code:
-            if !text.isEmpty { Output.printError(lines: [KVCtl.message(for: error)], as: .error) }
-            return code.rawValue
+            let failure: CommandFailure = .usage(
+                error, of: KVCtl.self, arguments: arguments,
+                concealing: UsageHints.mayHaveSecret(arguments) ? typed : nil)
+            return CommandFailure(
+                lines: UsageHints.lines(of: failure, arguments), status: failure.status)
+        case let code: return CommandFailure(KVCtl.message(for: error), status: code.rawValue)
         }
+    }
+
+    private static func printHelp(_ text: String, isBrief: Bool) {
+        let output: String =
+            CompletionScript.addingNames(to: text)
+            ?? (isBrief ? HelpLayout.brief(text) : HelpLayout.full(text))
+        Output.write(output + "\n")
     }
 }

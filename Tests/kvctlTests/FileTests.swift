@@ -1,5 +1,6 @@
 import Foundation
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletFileAccess
 import Testing
@@ -45,18 +46,6 @@ struct FileTests {
         ])
     func exclusion(pattern: String, path: String, matches: Bool) {
         #expect(PathPattern(argument: pattern)?.matches(bytes(path)) == matches)
-    }
-
-    @Test("an edit writes only over the revision that was read")
-    func guarded() throws {
-        let edit = try EditCommand.parse(["k"])
-        let create = edit.saveRequest([1], over: nil)
-        #expect(create.compare[0].modRevision == 0 && !create.success[0].requestPut.ignoreLease)
-        var kv = Etcd.KeyValue()
-        kv.modRevision = 9
-        let change = edit.saveRequest([1], over: kv)
-        #expect(change.compare[0].modRevision == 9 && change.success[0].requestPut.ignoreLease)
-        #expect(change.failure.isEmpty)
     }
 
     @Test(

@@ -52,28 +52,16 @@ struct InputTests {
         #expect(ArgumentRewriting.rewrite(["undo", "--atomic=false"]) == ["undo", "--no-atomic"])
     }
 
-    @Test("deleting all keys requires --all")
-    func missing() throws {
-        for arguments in [["--prefix"], ["", "--prefix"], ["--from-key"], []] {
-            let error = #expect(throws: (any Error).self) { try DeleteCommand.parse(arguments) }
-            #expect(error.map { DeleteCommand.message(for: $0) }?.contains("write --all") == true)
-        }
-        let request = try DeleteCommand.parse(["--all"]).request
-        #expect(request.key == .init([0]) && request.rangeEnd == .init([0]))
-        // Reading all keys is harmless, so it needs no explicit prefix.
-        #expect(try GetCommand.parse(["--prefix"]).request.key == .init([0]))
-        #expect(throws: CommandFailure.self) { try TxnText.operation("del --prefix") }
-    }
-
     @Test("arguments that are not UTF-8 keep their bytes")
     func bytes() throws {
         let word = String(rawBytes: [0x63, 0xe9])
         #expect(
-            try PutCommand.parse([word, word]).request(value: word.rawBytes).key
+            try PutArguments.parse([word, word]).operation(word.rawBytes).key
                 == .init([0x63, 0xe9]))
         #expect(KeyValueText(argument: "k=" + word)?.value == [0x63, 0xe9])
         #expect(KeyValueText(argument: "k=\u{301}x")?.value == Array("\u{301}x".utf8))
-        #expect(try GetCommand.parse([word, "--prefix"]).request.rangeEnd == .init([0x63, 0xea]))
+        #expect(
+            try ReadArguments.parse([word, "--prefix"]).request.rangeEnd == .init([0x63, 0xea]))
     }
 
     @Test("arguments after -- are not rewritten")
@@ -137,7 +125,7 @@ struct InputTests {
 
     @Test("get's flags become the request that etcdctl would send")
     func getRequest() throws {
-        let get = try GetCommand.parse([
+        let get = try ReadArguments.parse([
             "a", "--prefix", "--limit", "3", "--rev", "7", "--sort-by", "MODIFY", "--order",
             "DESCEND", "--consistency=s", "--keys-only",
         ])
@@ -145,7 +133,7 @@ struct InputTests {
         #expect(get.request.limit == 3 && get.request.revision == 7 && get.request.keysOnly)
         #expect(get.request.sortTarget == .mod && get.request.sortOrder == .descend)
         #expect(get.request.serializable)
-        let range = try GetCommand.parse(["a", "f"])
+        let range = try ReadArguments.parse(["a", "f", "--range"])
         #expect(range.request.rangeEnd == .init("f".utf8) && !range.request.serializable)
     }
 

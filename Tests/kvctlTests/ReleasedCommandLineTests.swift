@@ -8,7 +8,7 @@ import Testing
 @Suite("Released command lines")
 struct ReleasedCommandLineTests {
     static let lines = [
-        "get a", "get a b", "get a --prefix", "get --prefix", "get --from-key",
+        "get a", "get a b --range", "get a --prefix", "get --prefix", "get --from-key",
         "get a --limit 3 --rev 7 --sort-by MODIFY --order descend --keys-only --consistency s",
         "get a --count-only", "get a --print-value-only --hex", "get a -w json", "get a -wtable",
         "get a --write-out=simple --prefix=true --consistency=l",
@@ -19,7 +19,8 @@ struct ReleasedCommandLineTests {
         "put a b --ignore-lease",
         "del a", "del a b --range", "del a --prefix --prev-kv", "del a --from-key",
         "txn", "txn -i", "txn --interactive",
-        "watch a", "watch a b", "watch --prefix", "watch a --rev 5 --prev-kv --progress-notify",
+        "watch a", "watch a b --range", "watch --prefix",
+        "watch a --rev 5 --prev-kv --progress-notify",
         "watch a --prefix --no-initial --debounce 200ms --on-error stop -- sh -c x",
         "watch a --initial --on-error retry -- x",
         "lease grant 10", "lease revoke 1f", "lease keep-alive 1f", "lease keep-alive --once 1f",

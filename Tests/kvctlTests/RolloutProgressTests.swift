@@ -2,6 +2,7 @@ import Foundation
 import KVClient
 import Testing
 
+@testable import MartletChanges
 @testable import kvctl
 
 @Suite("The progress of a rollout")
@@ -13,7 +14,7 @@ struct RolloutProgressTests {
             (pair.key, pair.value, pair.modRevision) = (Data(key.utf8), Data(value.utf8), 10)
             return pair
         }
-        let entry: Rollouts.Entry = Rollouts.Entry(
+        let entry: StoredRollout = StoredRollout(
             rollout: .init(prefix: Array("c/".utf8), target: .share(100), salt: ""), revision: 11,
             values: [pair("martlet/rollouts/values/c/a", "")])
         return RolloutProgress(

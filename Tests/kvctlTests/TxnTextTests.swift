@@ -1,4 +1,5 @@
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletSettings
 import Testing
@@ -12,7 +13,11 @@ struct TxnTextTests {
         for line in text.split(separator: "\n", omittingEmptySubsequences: false) {
             _ = try reader.take(String(line))
         }
-        return reader.request
+        let plan = try reader.plan()
+        return KVTransaction(
+            if: plan.conditions, then: try plan.operations.map { try $0.request() },
+            else: try plan.alternative.map { try $0.request() }
+        ).request
     }
 
     @Test("empty lines separate the comparisons, the success branch and the failure branch")
@@ -68,7 +73,7 @@ struct TxnTextTests {
 
     @Test("Go's escapes apply in double quotes but not in single quotes")
     func escapes() throws {
-        let put = try TxnText.operation(#"put "\x00\377\u00e4" '\n'"#).requestPut
+        let put = try TxnText.operation(#"put "\x00\377\u00e4" '\n'"#).request().request.requestPut
         #expect(Array(put.value) == Array(#"\n"#.utf8))
         #expect(Array(put.key).first == 0)
     }

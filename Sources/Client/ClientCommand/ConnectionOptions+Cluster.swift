@@ -21,7 +21,10 @@ extension ConnectionOptions {
             return defaults.ignoring { isForeign || names.contains($0) }
         }
         guard endpoints.isEmpty else { return defaults }
-        if let listed { sources.append(.init(source: "MARTLET_PROFILE", text: listed.text)) }
+        let choice: String = Self.choice(sources.first?.text ?? "", beside: name)
+        if let listed, environment(Self.choiceVariable) != choice {
+            sources.append(.init(source: "MARTLET_PROFILE", text: listed.text))
+        }
         for other in sources.dropFirst() where try !Self.overlap(sources[0], other) {
             throw KVClientError(
                 .invalidEndpoint,
@@ -40,20 +43,27 @@ extension ConnectionOptions {
         try withheldLoginRemedy(defaults) == nil ? login.identity(defaults, ask: ask) : nil
     }
 
-    /// Nil unless the profile's password is withheld, because an endpoint may be another cluster's.
+    /// Nil unless a password from the profile or the variables is withheld, because an endpoint may be
+    /// another cluster's. It goes only to the endpoints that are set beside it, or over TLS that the CA
+    /// beside it verifies.
     func withheldLoginRemedy(_ defaults: EnvironmentDefaults) throws(KVClientError) -> String? {
-        guard login.usesSavedPassword(defaults), let saved = defaults.profile else { return nil }
+        guard let password = login.passwordSetting(defaults) else { return nil }
         let tls: KVClientTLS = try tls(defaults)
         let given: [Endpoint] = try endpointList(defaults)
-        let savedCA: String? = saved["cacert"]?.text
+        func beside(_ flag: String) -> EnvironmentDefaults.Setting? {
+            password.isInProfile ? defaults.profile?[flag] : defaults[flag]
+        }
+        let ownCA: String? = beside("cacert")?.text
         var own: [Endpoint] = []
-        if let listed = saved["endpoints"] {
+        if !password.isInProfile, defaults.variables(setting: "endpoints").isEmpty {
+            return nil
+        } else if let listed = beside("endpoints") {
             own = try Self.list(listed.text, from: listed.source)
-        } else if savedCA == nil {
+        } else if ownCA == nil {
             // A profile with only a login belongs to the endpoints that are set beside it.
             own = profile == nil ? try Self.defaultList(defaults) : given
         }
-        let isCAOwn: Bool = savedCA != nil && tls.caFile == savedCA && !tls.skipsVerification
+        let isCAOwn: Bool = ownCA != nil && tls.caFile == ownCA && !tls.skipsVerification
         let foreign: Endpoint? = given.first { endpoint in
             let usesTLS = endpoint.usesTLS(with: tls)
             let isOwn = own.contains {
@@ -61,10 +71,15 @@ extension ConnectionOptions {
             }
             return !isOwn && !(usesTLS && isCAOwn)
         }
-        return foreign.map {
-            "the password in \(saved.path) was not sent, because \($0) is neither one of that "
-                + "profile's endpoints nor verified by its CA; add it to the profile, or pass --user"
+        guard let foreign else { return nil }
+        guard password.isInProfile, let path = defaults.profile?.path else {
+            let list: String = beside("endpoints")?.source ?? ""
+            return
+                "the password in \(password.source) was not sent, because \(foreign) is neither in "
+                + "\(list) nor verified by the CA that is set beside it; add it to \(list), or pass --user"
         }
+        return "the password in \(path) was not sent, because \(foreign) is neither one of that "
+            + "profile's endpoints nor verified by its CA; add it to the profile, or pass --user"
     }
 
     private static func overlap(

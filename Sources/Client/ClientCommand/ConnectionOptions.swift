@@ -59,10 +59,11 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
     /// - Parameters:
     ///   - program: the user agent.
     ///   - reason: the reason recorded with its writes; see `KVClientConfiguration.reason`.
+    ///   - author: who makes its manual changes, for a cluster without authentication.
     ///   - noCredentialsReason: why the client must not gain a user or a certificate while it runs.
     ///   - warn: learns why a changed profile is ignored, and of a choice between two clusters.
     package func makeClient(
-        endpoints: [Endpoint]? = nil, program: String, reason: String? = nil,
+        endpoints: [Endpoint]? = nil, program: String, reason: String? = nil, author: String? = nil,
         noCredentialsReason: String? = nil, warn: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(KVClientError) -> KVClient {
         var configuration = try configuration(program: program)
@@ -71,6 +72,7 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
             self, endpoints: listed, noCredentialsReason: noCredentialsReason, warn: warn)
         configuration.endpoints = endpoints ?? listed
         configuration.reason = reason
+        configuration.author = author
         configuration.reloadCredentials = { try reloader.reload() }
         configuration.warn = warn
         return KVClient(configuration, eventLoops: Self.eventLoops)

@@ -15,6 +15,8 @@ package struct EnvironmentDefaults {
 
     private let environment: (String) -> String?
     let profile: Profile?
+    /// Whether a variable belongs to another cluster than the chosen one.
+    private(set) var ignores: (_ variable: String) -> Bool = { _ in false }
 
     package init(environment: @escaping (String) -> String?, profile: Profile? = nil) {
         self.environment = environment
@@ -27,14 +29,17 @@ package struct EnvironmentDefaults {
     /// The variables that set a flag, in the order of their precedence.
     func variables(setting flag: String) -> [Setting] {
         Self.variables(for: flag).compactMap { name in
-            environment(name).flatMap { $0.isEmpty ? nil : Setting(source: name, text: $0) }
+            environment(name).flatMap {
+                $0.isEmpty || ignores(name) ? nil : Setting(source: name, text: $0)
+            }
         }
     }
 
     /// These defaults without some variables.
     func ignoring(_ isIgnored: @escaping (_ variable: String) -> Bool) -> EnvironmentDefaults {
-        EnvironmentDefaults(
-            environment: { isIgnored($0) ? nil : environment($0) }, profile: profile)
+        var defaults: EnvironmentDefaults = self
+        defaults.ignores = isIgnored
+        return defaults
     }
 
     package static func variables(for flag: String) -> [String] {

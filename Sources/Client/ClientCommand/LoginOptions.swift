@@ -58,11 +58,14 @@ package struct LoginOptions: ParsableArguments, Sendable {
         }
     }
 
-    /// Whether `identity` takes the password from the profile.
-    func usesSavedPassword(_ defaults: EnvironmentDefaults) -> Bool {
-        user == nil && password == nil && defaults["user"]?.isInProfile == true
-            && defaults.variables(setting: "password").isEmpty
-            && defaults.profile?.holdsPassword == true
+    /// The variable or the profile's line from which `identity` takes the password, unless a flag names
+    /// the login.
+    func passwordSetting(_ defaults: EnvironmentDefaults) -> EnvironmentDefaults.Setting? {
+        guard user == nil, password == nil, let name = defaults["user"] else { return nil }
+        if let separate = defaults["password"], !separate.isInProfile || name.isInProfile {
+            return separate
+        }
+        return name.text.contains(":") ? name : nil
     }
 
     /// The `--user` flag for suggested commands, without the password.

@@ -7,7 +7,7 @@ import MartletTextDecoding
 /// Shell syntax (`export ETCDCTL_ENDPOINTS=…`) is accepted too.
 package struct Profile {
     /// Flags that a profile may hold.
-    private static let flags = [
+    static let flags: [String] = [
         "endpoints", "cacert", "cert", "key", "insecure-skip-tls-verify", "user", "password",
     ]
     /// The flags whose value is a file path.

@@ -4,8 +4,11 @@ import MartletSettings
 extension CommandFailure {
     /// Converts an error of the argument parser to the style of all other errors: the cause on the
     /// first line, and then the command that shows the usage.
+    ///
+    /// - Parameter typed: the arguments in the user's order, if one of them may be a secret.
     package static func usage(
-        _ error: any Error, of root: any ParsableCommand.Type, arguments: [String]
+        _ error: any Error, of root: any ParsableCommand.Type, arguments: [String],
+        concealing typed: [String]? = nil
     ) -> CommandFailure {
         var command: any ParsableCommand.Type = root
         var path: [String] = [root._commandName]
@@ -18,7 +21,8 @@ extension CommandFailure {
             command = subcommand
             path.append(word)
         }
-        if cause == nil { cause = root.misplacedOption(error, in: path) }
+        if cause == nil { cause = root.misplacedOption(error, in: path, concealing: typed != nil) }
+        if cause == nil, let typed { cause = root.causeWithoutValues(of: error, typed) }
         let hint: String = "Run '\(path.joined(separator: " ")) --help' for usage."
         let lines: [String] = cause.map { [$0] } ?? root.parserLines(error, arguments)
         return CommandFailure(lines: lines + [hint], status: ExitStatus.usage)
@@ -45,6 +49,34 @@ private let synonyms: [String: [String]] = [
 private let foreignOutputOptions: Set<Substring> = ["-o", "-ojson", "--output", "--json"]
 
 extension ParsableCommand {
+    /// The parser's cause with a position in place of the argument that it quotes; nil if it quotes none.
+    /// An option stays quoted if it is close to a known one.
+    package static func causeWithoutValues(of error: any Error, _ arguments: [String]) -> String? {
+        let message: String = message(for: error)
+        func position(where isIt: (String) -> Bool) -> String {
+            arguments.firstIndex(where: isIt).map { "argument \($0 + 1)" } ?? "an argument"
+        }
+        if message.hasPrefix("Unknown option '"), !message.contains("Did you mean '--") {
+            let name: String = position {
+                $0.hasPrefix("-") && message.contains("'\($0.prefix { $0 != "=" })'")
+            }
+            return
+                "\(name) is an unknown option; if it is a key or a value, put -- before it, after "
+                + "all options"
+        }
+        if message.prefix(30).lowercased().contains("unexpected argument") {
+            let name: String = position { message.contains(" '\($0)'") }
+            return "\(name) is one too many; put a value that has spaces in quotes"
+        }
+        if message.hasPrefix("The option '"), message.contains("does not take any value") {
+            return "the option '\(message.split(separator: "'")[1])' takes no value"
+        }
+        guard message.hasPrefix("The value '"),
+            let end = message.ranges(of: "' is invalid for ").last
+        else { return nil }
+        return "the value is invalid for \(message[end.upperBound...])"
+    }
+
     /// The parser's cause and the help of the offending argument, without its usage summary.
     fileprivate static func parserLines(_ error: any Error, _ arguments: [String]) -> [String] {
         let message: String = message(for: error)
@@ -59,7 +91,9 @@ extension ParsableCommand {
     }
 
     /// The cause of an unknown option that is a value or another command's, and not misspelled.
-    fileprivate static func misplacedOption(_ error: any Error, in path: [String]) -> String? {
+    fileprivate static func misplacedOption(_ error: any Error, in path: [String], concealing: Bool)
+        -> String?
+    {
         let parts: [Substring] = message(for: error).split(separator: "'")
         guard parts.count > 1, parts[0] == "Unknown option " else { return nil }
         let cause: String = "unknown option '\(parts[1])'"
@@ -67,7 +101,7 @@ extension ParsableCommand {
             return "\(cause); for JSON output, use -w json"
         }
         guard parts[1].hasPrefix("--") else {
-            return parts.count > 2
+            return parts.count > 2 || concealing
                 ? nil : "\(cause); if it is a key or a value, put -- before it, after all options"
         }
         // The parser has completed an abbreviation.

@@ -5,8 +5,10 @@ extension Etcd {
     package typealias ChangeIdentity = Martletpb_ChangeIdentity
 }
 
-/// Makes several manual writes one change in the change history.
+/// What the change history records of the manual writes of a task.
 package enum ChangeScope {
+    /// Replaces the reason of the client's configuration.
+    @TaskLocal package static var reason: String?
     /// Without one, each write is a change of its own.
     @TaskLocal package static var identity: Etcd.ChangeIdentity?
 
@@ -25,7 +27,7 @@ package enum ChangeScope {
     }
 }
 
-extension KVClient {
+extension KeyStore {
     /// Returns the identity for a change that is about to be written in batches.
     package func identityForBatches() async throws(KVClientError) -> Etcd.ChangeIdentity {
         var identity: Etcd.ChangeIdentity = ChangeScope.newIdentity()

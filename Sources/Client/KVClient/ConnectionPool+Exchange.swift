@@ -1,5 +1,6 @@
 import EtcdWire
 import MartletHTTP2
+import MartletSettings
 import NIOCore
 
 extension ConnectionPool {
@@ -32,8 +33,9 @@ extension ConnectionPool {
         var metadata = token.map { [(name: "token", value: $0)] } ?? []
         // Without this, a member in a minority partition would block the request indefinitely.
         if method.mayWaitLong || requiresLeader { metadata.append(("hasleader", "true")) }
-        if let reason, effect == .writes {
+        if effect == .writes, let reason = ChangeScope.reason.map(PercentCoding.encode) ?? reason {
             metadata += [("martlet-reason", reason), ChangeScope.metadata]
+            if let author { metadata.append((ChangeOrigin.authorHeader, author)) }
         }
         var request = GRPCRequest(
             path: method.path, metadata: metadata,

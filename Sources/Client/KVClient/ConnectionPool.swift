@@ -57,6 +57,7 @@ final class ConnectionPool: Sendable {
     let affinity: Mutex<ClusterAffinity> = Mutex(ClusterAffinity())
     /// The reason sent with every write, encoded as a header value.
     let reason: String?
+    let author: String?
     private let logger: Logger?
     private let dialTimeout: Duration
     private let userAgent: String
@@ -70,6 +71,7 @@ final class ConnectionPool: Sendable {
 
     init(_ configuration: KVClientConfiguration, eventLoops: any EventLoopGroup) {
         reason = configuration.reason.map(PercentCoding.encode)
+        author = configuration.author
         logger = configuration.logger
         dialTimeout = configuration.dialTimeout
         userAgent = configuration.userAgent

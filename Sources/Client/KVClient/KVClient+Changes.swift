@@ -11,7 +11,7 @@ import EtcdWire
 package struct ChangeLog {
     private static let pageChanges: Int64 = 256
 
-    private let client: KVClient
+    private let store: any KeyStore
     /// The request for the next page; nil after the last one.
     private var request: Martletpb_ChangesRequest?
     private var page: ArraySlice<Etcd.ChangeRecord> = []
@@ -24,9 +24,9 @@ package struct ChangeLog {
     ///   - ranges: the keys to list, as far as the caller may read them; empty for all keys.
     ///   - newest: the revision to start with, or 0 for the current one.
     package init(
-        _ client: KVClient, ranges: [KeyRange], from newest: Int64 = 0, keysOnly: Bool = false
+        _ store: any KeyStore, ranges: [KeyRange], from newest: Int64 = 0, keysOnly: Bool = false
     ) {
-        self.client = client
+        self.store = store
         request = .with {
             $0.limit = keysOnly ? 0 : Self.pageChanges
             $0.revision = newest
@@ -52,8 +52,7 @@ package struct ChangeLog {
             else {
                 return changes.isEmpty ? nil : changes
             }
-            let response: Martletpb_ChangesResponse = try await client.call(
-                .changes, next, effect: .reads)
+            let response: Martletpb_ChangesResponse = try await store.changes(next)
             truncatedRevisions = response.truncatedRevisions
             oldestRevision = response.beginning
             next.revision = response.nextRevision
@@ -64,7 +63,7 @@ package struct ChangeLog {
     }
 }
 
-extension KVClient {
+extension KeyStore {
     /// The note of a revision; nil if the change history has no key of it that the caller may read.
     package func changeNote(at revision: Int64) async throws(KVClientError) -> Etcd.ChangeNote? {
         var request = Martletpb_ChangesRequest()
@@ -72,14 +71,21 @@ extension KVClient {
         request.limit = 1
         request.keysOnly = true
         do throws(KVClientError) {
-            let response: Martletpb_ChangesResponse = try await call(
-                .changes, request, effect: .reads)
+            let response: Martletpb_ChangesResponse = try await changes(request)
             return response.changes.first { $0.kv.modRevision == revision }?.note
         } catch {
             // Servers other than Martlet have no change history.
             guard error.kind == .refused(.unimplemented) else { throw error }
             return nil
         }
+    }
+}
+
+extension KVClient {
+    package func changes(_ request: Martletpb_ChangesRequest) async throws(KVClientError)
+        -> Martletpb_ChangesResponse
+    {
+        try await call(.changes, request, effect: .reads)
     }
 
     /// Removes a key's old values from the change history on all members. Requires the root role.

@@ -120,15 +120,11 @@ extension KVClient {
     /// Lists the pending last wills and confirmed commits, and the outcomes of the last hundred
     /// that ended.
     public func lastWills() async throws(KVClientError) -> Etcd.WillsResponse {
-        try await call(.wills, Martletpb_WillsRequest(), effect: .reads)
+        try await wills(of: 0)
     }
 
-    /// One pending last will or confirmed commit, with all of its effects.
-    package func lastWill(of lease: Int64) async throws(KVClientError) -> Etcd.PendingWill? {
-        var request = Martletpb_WillsRequest()
-        request.lease = lease
-        let response: Etcd.WillsResponse = try await call(.wills, request, effect: .reads)
-        return response.pending.first
+    package func wills(of lease: Int64) async throws(KVClientError) -> Etcd.WillsResponse {
+        try await call(.wills, Martletpb_WillsRequest.with { $0.lease = lease }, effect: .reads)
     }
 
     /// Checks values against the cluster's validation rules without writing them, and returns the

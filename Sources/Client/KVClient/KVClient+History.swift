@@ -100,32 +100,6 @@ extension KVClient {
         return found
     }
 
-    /// How a range differs from its state at an earlier revision.
-    package enum Difference {
-        case newerKey
-        /// No key is newer, but some were deleted or have expired.
-        case fewerKeys
-    }
-
-    /// Returns nil if a range is the same as at an earlier revision.
-    ///
-    /// - Parameter revision: 0 for the latest.
-    package func difference(of range: KeyRange, at revision: Int64 = 0, from earlier: Int64)
-        async throws(KVClientError) -> Difference?
-    {
-        var puts = Etcd.RangeRequest.keys(range)
-        puts.revision = revision
-        puts.minModRevision = earlier + 1
-        puts.keysOnly = true
-        puts.limit = 1
-        let later: Etcd.RangeResponse = try await self.range(puts)
-        guard later.kvs.isEmpty else { return .newerKey }
-        var count = Etcd.RangeRequest.keys(range)
-        count.revision = earlier
-        count.countOnly = true
-        return try await self.range(count).count == later.count ? nil : .fewerKeys
-    }
-
     private static func keepRequestingProgress(of watch: Watch) -> Task<Void, any Error> {
         Task {
             while !Task.isCancelled {

@@ -54,16 +54,6 @@ extension KVClient {
         return scan.request.revision
     }
 
-    /// Reads several ranges at one revision.
-    package func readTogether(
-        _ ranges: [KeyRange], keysOnly: Bool = false
-    ) async throws(KVClientError) -> Etcd.TxnResponse {
-        let reads: [KVTransaction.Operation] = ranges.map { range in
-            .get(range) { $0.keysOnly = keysOnly }
-        }
-        return try await txn(KVTransaction(then: reads).request)
-    }
-
     /// Checks with a linearizable read that some endpoint reaches a leader with a quorum.
     ///
     /// - Returns: the response's header; nil if the key may not be read, which is checked only
@@ -81,13 +71,16 @@ extension KVClient {
         }
     }
 
-    /// Reads all keys of a range at one revision.
     package func state(
-        of range: KeyRange
+        of range: KeyRange, revision: Int64, keysOnly: Bool
     ) async throws(KVClientError) -> (pairs: [Etcd.KeyValue], revision: Int64) {
-        var attemptsLeft: Int = Self.maxStateAttempts
+        var attemptsLeft: Int = revision == 0 ? Self.maxStateAttempts : 1
         while true {
-            var scan = RangeScan(self, range)
+            var scan = RangeScan(self, range, revision: revision)
+            if keysOnly {
+                scan.request.keysOnly = true
+                scan.request.limit = Self.keysPerPage
+            }
             var pairs: [Etcd.KeyValue] = []
             attemptsLeft -= 1
             do throws(KVClientError) {
@@ -101,6 +94,7 @@ extension KVClient {
     }
 
     private static let maxStateAttempts: Int = 5
+    private static let keysPerPage: Int64 = 5_000
 
     /// Writes one key, with all options of the API.
     public func put(_ request: Etcd.PutRequest) async throws(KVClientError) -> Etcd.PutResponse {

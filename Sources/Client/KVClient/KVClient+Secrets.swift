@@ -6,7 +6,7 @@ extension SecretMarks.Mark {
     }
 }
 
-extension KVClient {
+extension KeyStore {
     /// The marks that concern the keys which the user may read.
     ///
     /// etcd denies this to a user without permission for all marks.

@@ -123,6 +123,8 @@ public struct KVClientConfiguration: Sendable {
     /// logged. With nil, only services such as `Leadership` and the choice between two clusters
     /// are logged, under the label `KVClient`.
     public var logger: Logger?
+    /// Who makes the manual changes, for a cluster without authentication.
+    package var author: String?
     /// Receives the choice between two clusters instead of the logger.
     package var warn: (@Sendable (String) -> Void)?
     /// The endpoints that the user gave, at the start. A client that has just these follows their

@@ -4,6 +4,7 @@ import MartletByteCoding
 import MartletJSONCoding
 import MartletReplica
 import MartletServiceProcess
+import MartletSettings
 
 /// Formats audit lines. It runs on the event loop for every write, so it copies bytes into one
 /// reused buffer and builds no JSON tree.
@@ -74,7 +75,7 @@ final class AuditFormatter {
         let fields = EntryExtras(decoding: envelope.extras)
         if !fields.address.isEmpty {
             write(",\"from\":")
-            fields.address.withUnsafeBytes(write(text:))
+            ChangeOrigin.address(in: fields.address).withUnsafeBytes(write(text:))
         }
         if let reason = fields.reason, !reason.isEmpty {
             write(",\"reason\":")

@@ -2,6 +2,7 @@ import EtcdWire
 import KVCore
 import MartletHTTP2
 import MartletReplica
+import MartletSettings
 
 /// Identifies the caller of each request and decides whether the member takes it, whichever protocol
 /// brought it. Permissions are the replica's to check.
@@ -56,19 +57,24 @@ final class Admission {
             throw rejection
         }
         if let reason = head.reason {
-            connection.session.record(try Self.extras(reason: reason, head), on: stream)
+            let address: String = connection.remoteAddress?.text ?? ""
+            connection.session.record(
+                try Self.extras(reason: reason, head, from: address), on: stream)
         }
     }
 
     /// What the change history records of a manual change.
     @inline(never)
-    private static func extras(reason: String, _ head: RequestHead) throws(RequestFailure)
-        -> EntryExtras
+    private static func extras(reason: String, _ head: RequestHead, from address: String)
+        throws(RequestFailure) -> EntryExtras
     {
         guard reason.utf8.count <= EntryExtras.maximumReasonBytes else {
             throw RequestFailure(.reasonTooLong(reason.utf8.count))
         }
-        var extras = EntryExtras(reason: Array(reason.utf8))
+        let author: String? =
+            head.token == nil ? head.fields.first(name: ChangeOrigin.authorHeader) : nil
+        let origin = ChangeOrigin(address: address, statedAuthor: author)
+        var extras = EntryExtras(reason: Array(reason.utf8), address: Array(origin.text.utf8))
         if let header = head.fields.first(name: ChangeIdentity.header) {
             extras.identity = ChangeIdentity(header: header)
             guard extras.identity != nil else { throw RequestFailure(.malformedIdentity) }

@@ -102,7 +102,7 @@ final class ClientSession {
         }
     }
 
-    /// Records the reason and identity that the client gave for the change in a unary request.
+    /// Records the reason, origin and identity of the manual change in a unary request.
     func record(_ extras: EntryExtras, on stream: StreamID) {
         reasons[stream] = extras.encode()
     }

@@ -54,9 +54,8 @@ extension ReplicaLoop {
             PendingRequest(
                 caller: caller, tag: tag, timeoutMicroseconds: timeoutMicroseconds,
                 request: shown, principal: principal, account: account, cost: cost))
-        let wantsOrigin = replica.isAuthEnabled || !note.isEmpty || replica.retainsAutomaticChanges
-        var extras: [UInt8] = wantsOrigin ? origin() : []
-        if !note.isEmpty { extras = note + extras }
+        let wantsOrigin = replica.isAuthEnabled || replica.retainsAutomaticChanges
+        let extras: [UInt8] = note.isEmpty && wantsOrigin ? origin() : note
         var request = ClientRequest(
             id: id, kind: kind, body: body, principal: principal, extras: extras,
             timeoutMicroseconds: timeoutMicroseconds)

@@ -82,7 +82,7 @@ enum FlagTable {
             "max-request-bytes", .member, .number, defaultValue: "1572864",
             .supported("Maximum request size in bytes, up to 10485760.")),
         Flag(
-            "max-txn-ops", .member, .number, defaultValue: "128",
+            "max-txn-ops", .member, .number, defaultValue: "10000",
             .supported("Maximum number of operations in each list of a transaction.")),
         Flag(
             "connection-rate-limit", .member, .number, defaultValue: "0",

@@ -71,7 +71,7 @@ final class ListenerSecurity {
 
 extension Logger {
     /// Logs the outcome of loading or reloading certificates.
-    func logCertificates(_ change: TLSSource.Change, for others: String) {
+    func logCertificates(_ change: TLSSource.Reload, for others: String) {
         switch change {
         case .reloaded(let material):
             var metadata: Logger.Metadata = ["for": "\(others)"]

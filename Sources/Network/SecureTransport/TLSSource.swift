@@ -8,7 +8,7 @@ import NIOSSL
 /// whose key has not arrived yet, keeps its previous content. Confined to one event loop or actor.
 package final class TLSSource {
     /// The result of reloading changed files.
-    package enum Change {
+    package enum Reload {
         case reloaded(TLSMaterial)
         /// This file keeps its previous content; changes to the others apply.
         case unusable(TLSFileError)
@@ -23,7 +23,7 @@ package final class TLSSource {
     private var material: TLSMaterial
     private var lastError: TLSFileError?
     /// Called after changed files were reloaded.
-    package var changed: (Change) -> Void = { _ in }
+    package var changed: (Reload) -> Void = { _ in }
 
     /// Loads the files.
     ///

@@ -4,14 +4,14 @@ import MartletRollingCore
 /// The store of `FleetModel`: one value for each prefix, a canary, and the application's keys.
 struct FleetStore {
     typealias Version = ProgramVersion<FleetValues>
-    typealias Change = (revision: Int64, prefix: Data, value: FleetValue, isDeletion: Bool)
+    typealias StoredValue = (revision: Int64, prefix: Data, value: FleetValue, isDeletion: Bool)
 
     static let shared = Data("shared/".utf8)
     static let regions: [Data] = [Data("eu/".utf8), Data("us/".utf8)]
 
     var keys = Application(revision: 1)
     var compacted: Int64 = 0
-    var writes: [Change] = []
+    var writes: [StoredValue] = []
     /// A staged value of the shared prefix, and the revisions that have it.
     var canary: (value: FleetValue, revisions: Range<Int64>)?
 
@@ -19,8 +19,8 @@ struct FleetStore {
     ///
     /// - Parameter revision: for each prefix; nil for the newest.
     func version(_ prefixes: [Data], at revision: (Data) -> Int64? = { _ in nil }) -> Version {
-        let own: [Change] = writes.filter { prefixes.contains($0.prefix) }
-        let visible: [Change] = own.filter { write in
+        let own: [StoredValue] = writes.filter { prefixes.contains($0.prefix) }
+        let visible: [StoredValue] = own.filter { write in
             let newest: Int64 = revision(write.prefix) ?? .max
             return write.revision <= newest
         }

@@ -10,7 +10,6 @@ import { mayEdit } from './permissions.js';
 import { comparePrefixes, directoryPrefix, isOutdated } from './prefixdiff.js';
 import { preview } from './preview.js';
 import { redraw } from './redraw.js';
-import { isSecret } from './secrets.js';
 
 /** @typedef {import('./prefixdiff.js').Difference} Difference */
 
@@ -22,12 +21,6 @@ const nothing = new Uint8Array();
  * @param {Difference} difference
  */
 const pickOf = ({ name, then }) => `${then ? 'copy' : 'delete'} ${keyText(name)}`;
-
-/**
- * Whether a copy would put a secret into a key whose history shows it.
- * @param {Difference} difference
- */
-const lacksMark = ({ key, then }) => Boolean(then) && isSecret(then.key) && !isSecret(key);
 
 /**
  * @param {{key: Uint8Array, value: Uint8Array, lease?: string} | null} pair
@@ -138,10 +131,7 @@ class CompareView {
   }
 
   /** @param {Difference} difference */
-  isPickable(difference) {
-    const { key, isAllowed } = difference;
-    return isAllowed && mayEdit(key) && !pendingStep(key) && !lacksMark(difference);
-  }
+  isPickable({ key, isAllowed }) { return isAllowed && mayEdit(key) && !pendingStep(key); }
 
   get picked() {
     if (this.picks.size === 0) return [];
@@ -168,7 +158,7 @@ class CompareView {
 
   draw() {
     const { matching } = this;
-    const stateOf = (each) => [pickOf(each), each.now?.mod_revision, each.then?.mod_revision, each.isAllowed, lacksMark(each)];
+    const stateOf = (each) => [pickOf(each), each.now?.mod_revision, each.then?.mod_revision, each.isAllowed, each.hasSecret];
     redraw(this.table, matching.slice(0, this.limit), (each) => this.row(each), stateOf);
     this.result.hidden = this.comparison.differences.length === 0;
     this.more.hidden = matching.length <= this.limit;
@@ -192,7 +182,7 @@ class CompareView {
     const [{ verb, diff }] = effectsOf([difference]);
     const pick = pickOf(difference);
     const isPickable = this.isPickable(difference);
-    const obstacle = pendingStep(key) ? 'in the pending change' : lacksMark(difference) && 'needs a secret mark first';
+    const obstacle = pendingStep(key) ? 'in the pending change' : difference.hasSecret && 'secret; edit it on its page';
     const change = ({ target }) => {
       if (target.checked) this.picks.add(pick);
       else this.picks.delete(pick);

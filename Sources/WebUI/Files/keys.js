@@ -1,10 +1,9 @@
 // The keys: a folder or what a search finds on one side, a key with its value on the other.
 
-import { isEqual, keyText, prefixRange, startsWith, textOf, utf8 } from './bytes.js';
+import { isEqual, keyText, startsWith, textOf, utf8 } from './bytes.js';
 import { keepCurrent } from './current.js';
 import { ask, attempt, button, el, emptyHint, failure, number, plural, say, show } from './dom.js';
 import { isFocusIdle } from './focus.js';
-import { call } from './gateway.js';
 import { KeyPane } from './keypane.js';
 import { firstKeys, foldersOf, listFolder, parentOf } from './listing.js';
 import { ListValues } from './listvalues.js';
@@ -12,6 +11,7 @@ import { commonPrefix, mayEditSome, mayRead, mayWrite, notPermitted, readablePar
 import { append, redraw } from './redraw.js';
 import { Search } from './search.js';
 import { prefixSpan } from './spans.js';
+import { deletePrefix } from './transaction.js';
 
 const entriesAtOnce = 100;
 const typingPauseMilliseconds = 200;
@@ -277,19 +277,7 @@ class KeysView {
         rest > 0 && el('li', {}, `and ${number(rest)} more`));
       if (!await ask(`Delete all keys under ${keyText(folder)}?`, names,
         `Delete ${plural(count, 'key')}`)) return;
-      const range = prefixRange(folder);
-      // What changed since it was named isn't deleted unseen.
-      const answer = await call('kv/txn', {
-        compare: [
-          { ...range, target: 'MOD', result: 'LESS', mod_revision: String(Number(revision) + 1) },
-        ],
-        success: [{ request_delete_range: range }],
-      }, null, '');
-      if (!answer.succeeded) {
-        throw new Error('Nothing was deleted: some of these keys have changed.');
-      }
-      const { deleted } = answer.responses[0].response_delete_range;
-      say(`Deleted ${plural(deleted ?? 0, 'key')}.`);
+      say(`Deleted ${plural(await deletePrefix(folder, revision), 'key')}.`);
       this.page.go('keys', { in: parentOf(folder) });
     });
   }

@@ -9,11 +9,11 @@ import { keptPage } from './memory.js';
 /** @typedef {{revision: number, note: Note}} NotedChange */
 
 /**
- * The user, or without authentication the client's address.
+ * The user. Without authentication, it is who the client says it is, or else its address: see ChangeOrigin.swift.
  * @param {Note} note
  * @returns {string}
  */
-export const authorOf = ({ user, address = '' }) => user || address.replace(/:\d+$/, '');
+export const authorOf = ({ user, address = '' }) => user || address.match(/ (.+)/)?.[1] || address.replace(/:\d+$/, '');
 
 /**
  * Who, when and why.

@@ -1,9 +1,10 @@
-// Compares two prefixes at one revision, by the rules of `kvctl import --from-prefix` (ImportSource+Prefix.swift).
+// Compares two prefixes at one revision, by the rules of `kvctl import --from-prefix` (ImportSource.swift).
 
 import { concat, isEqual, keyText, startsWith, toBase64, utf8 } from './bytes.js';
 import { shellWord } from './commands.js';
 import { mayRead, readPermitted } from './permissions.js';
 import { reservedPrefix, rolloutsPrefix } from './reserved.js';
+import { isSecret } from './secrets.js';
 import { compare, keySpan, prefixSpan } from './spans.js';
 import { after, ValueScan } from './valuescan.js';
 import { willsOf } from './wills.js';
@@ -13,7 +14,7 @@ const maxBytes = 100000000;
 
 /**
  * A step that would make a key of the destination equal to the source. `name` is the key without its prefix.
- * @typedef {import('./transaction.js').Step & {name: Uint8Array, isAllowed: boolean}} Difference
+ * @typedef {import('./transaction.js').Step & {name: Uint8Array, isAllowed: boolean, hasSecret: boolean}} Difference
  */
 
 /**
@@ -95,7 +96,7 @@ export async function comparePrefixes(source, destination, signal) {
   const wanted = await readSide(source, scan, command);
   const present = await readSide(destination, scan, command);
   const partlyRead = [source, destination].filter((prefix) => !mayRead(prefixSpan(prefix)));
-  const isSourceEmpty = wanted.every(({ lease }) => lease);
+  const isSourceEmpty = wanted.every(({ key, name, lease }) => lease || isSecret(key) || isSecret(concat(destination, name)));
   const mayDelete = !isSourceEmpty && !partlyRead.includes(source);
   const result = {
     differences: [], sameCount: 0, leasedCount: 0, isSourceEmpty, partlyRead, revision: scan.revision,
@@ -112,9 +113,12 @@ export async function comparePrefixes(source, destination, signal) {
       result.sameCount += 1;
     } else if (isKnown(name)) {
       const key = concat(destination, name);
-      const isAllowed = Boolean(then) || (mayDelete && !startsWith(key, reservedPrefix));
+      const hasSecret = isSecret(key) || Boolean(then && isSecret(then.key));
+      const isAllowed = !hasSecret && (Boolean(then) || (mayDelete && !startsWith(key, reservedPrefix)));
       // A copy does not expire.
-      result.differences.push({ name, key, now, then, lease: '0', isAllowed, isUnconfirmed: unconfirmed.has(toBase64(key)) });
+      result.differences.push({
+        name, key, now, then, lease: '0', isAllowed, hasSecret, isUnconfirmed: unconfirmed.has(toBase64(key)),
+      });
     }
   }
   return result;

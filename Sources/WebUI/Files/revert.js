@@ -11,7 +11,7 @@ import { wayBack } from './memory.js';
 import { authorOf } from './notes.js';
 import { mayEdit, mayRead, mayWrite } from './permissions.js';
 import { classify, nameOf } from './reserved.js';
-import { prefixSpan } from './spans.js';
+import { keySpan, prefixSpan } from './spans.js';
 import { commitSteps, presentPairs } from './transaction.js';
 import { isManual, isRevertible, isSame, knowsOldValue, mayLackBusyKeys, readCommand, undoCommand } from './undo.js';
 
@@ -28,22 +28,33 @@ const keysNamed = 5;
 const isManualPut = ({ kv, note }) => Boolean(kv) && isManual(note);
 
 /**
- * The leases of old values that have ended since. Those values would be gone by now.
+ * The leases of old and new values that have ended since. Those values would be gone by now.
  * @param {object[]} changes
  * @param {AbortSignal} signal
  * @returns {Promise<Set<string>>}
  */
 async function readEndedLeases(changes, signal) {
   const ended = new Set();
-  for (const ID of new Set(changes.filter(isManualPut).map(({ before }) => before?.lease))) {
+  for (const ID of new Set(changes.filter(isManualPut).flatMap(({ kv, before }) => [before?.lease, kv.lease]))) {
     if (ID && Number((await call('lease/timetolive', { ID }, signal)).TTL) < 0) ended.add(ID);
   }
   return ended;
 }
 
+/**
+ * The expiry of a `put --ttl` is part of that change, unless someone has deleted the key or made it permanent since.
+ * @param {{key: Uint8Array, revision: number}} change Its key is absent, and its lease has ended.
+ * @param {AbortSignal} signal
+ * @returns {Promise<boolean>}
+ */
+async function hasLapsed({ key, revision }, signal) {
+  const { changes: [newest] } = await readChanges([keySpan(key)], {}, { limit: 1, keysOnly: true }, signal);
+  return !(newest?.revision > revision && isManual(newest.note) && !newest.kv?.lease);
+}
+
 /** All of a plan but its steps are counts of keys. Of those that have `changedSince`, the steps' are `overwritten`. */
 async function planFor(changes, signal) {
-  const plan = { steps: [], unknown: 0, leased: 0, changedSince: 0, overwritten: 0 };
+  const plan = { steps: [], unknown: 0, leased: 0, marks: 0, changedSince: 0, overwritten: 0 };
   const endedLeases = await readEndedLeases(changes, signal);
   const present = await presentPairs(changes, signal);
   for (const [index, change] of changes.entries()) {
@@ -54,12 +65,18 @@ async function planFor(changes, signal) {
       plan.unknown += 1;
       continue;
     }
-    if (isSame(kv, before) || isSame(now, before) || isSame(now, then)) continue;
-    if (!isSame(now, kv)) plan.changedSince += 1;
+    const isLapsed = !now && endedLeases.has(kv?.lease) && await hasLapsed(change, signal);
+    if ((isSame(kv, before) && !isLapsed) || isSame(now, before) || isSame(now, then)) continue;
+    if (now && classify(key).kind === 'mark') {
+      plan.marks += 1;
+      continue;
+    }
+    const isOverwritten = !isLapsed && !isSame(now, kv);
+    if (isOverwritten) plan.changedSince += 1;
     const isPermanent = !now?.lease && !before?.lease;
-    if (isPermanent || (isManualPut(change) && now?.lease === kv.lease)) {
+    if (isPermanent || isLapsed || (isManualPut(change) && now?.lease === kv.lease)) {
       plan.steps.push({ key, now, then, lease: then?.lease ?? '0' });
-      if (!isSame(now, kv)) plan.overwritten += 1;
+      if (isOverwritten) plan.overwritten += 1;
     } else {
       plan.leased += 1;
     }
@@ -84,7 +101,7 @@ async function planCommand(change, signal) {
  * @param {Area} area
  * @param {AbortSignal} signal
  */
-async function planUndo(change, area, signal) {
+export async function planUndo(change, area, signal) {
   const plan = await planCommand(change, signal);
   if (plan.changedSince > 0) {
     throw new Error(`Later changes have written ${plural(plan.changedSince, 'key')} of it. Undo those first.`);
@@ -136,7 +153,7 @@ async function scopesOf(change, signal) {
   return scopes;
 }
 
-function planView({ steps, unknown, leased, overwritten, isCompacted, truncated = [], caution, doubt }) {
+function planView({ steps, unknown, leased, marks, overwritten, isCompacted, truncated = [], caution, doubt }) {
   return [
     steps.length === 0 && el('p', {}, isCompacted ? 'No recorded change is left to revert.' : 'There is nothing to revert.'),
     isCompacted && el('p', {}, 'That revision is compacted, so keys that an application has deleted since stay missing.'),
@@ -147,6 +164,7 @@ function planView({ steps, unknown, leased, overwritten, isCompacted, truncated 
     overwritten > 0 && el('p', { class: 'bad' }, `This also overwrites later changes of ${plural(overwritten, 'key')}.`),
     unknown > 0 && el('p', {}, `Skips ${plural(unknown, 'key')} whose old value is not retained.`),
     leased > 0 && el('p', { class: 'warning' }, `Skips ${plural(leased, 'key')} attached to a lease.`),
+    marks > 0 && el('p', { class: 'warning' }, `Keeps ${plural(marks, 'secret mark')}. Only the Rules page removes one.`),
   ];
 }
 

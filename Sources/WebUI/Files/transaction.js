@@ -1,8 +1,10 @@
 // Writes the keys of an action in one transaction, or not at all.
 
-import { toBase64 } from './bytes.js';
+import { prefixRange, toBase64 } from './bytes.js';
 import { call, newChangeID } from './gateway.js';
 import { pairOf } from './memory.js';
+import { reserved } from './reserved.js';
+import { keySpan, prefixSpan, within } from './spans.js';
 
 const keysPerRead = 50;
 
@@ -16,11 +18,21 @@ export const isUnchanged = ({ key, now }) =>
   ({ key: toBase64(key), target: 'MOD', result: 'EQUAL', mod_revision: now?.mod_revision ?? '0' });
 
 /**
+ * Only the Rules page removes a secret mark, because the history would then show the values.
+ * @param {object} span The keys to delete.
+ */
+function checkKeepsMarks(span) {
+  if (within([span], prefixSpan(reserved.mark)).length === 0) return;
+  throw new Error('Nothing was changed, because that would remove a secret mark. Delete one on the Rules page.');
+}
+
+/**
  * A key keeps its lease, unless the step names another one, or '0' for none.
  * @param {Step} step
  * @returns {object}
  */
 function operationOf({ key, now, then, lease = now?.lease }) {
+  if (!then) checkKeepsMarks(keySpan(key));
   if (!then) return { request_delete_range: { key: toBase64(key) } };
   // Naming a lease needs write permission for all of its keys.
   const attachment = lease && lease === now?.lease ? { ignore_lease: true } : { lease };
@@ -81,4 +93,21 @@ export async function commitSteps(steps, { reason, command, reverts = 0, compare
     throw error;
   });
   if (!succeeded) throw new Error('A key was modified concurrently. Nothing was changed.');
+}
+
+/**
+ * Deletes the keys with a prefix, unless one has changed since the user has seen them.
+ * @param {Uint8Array} prefix
+ * @param {string | number} revision
+ * @returns {Promise<number>} The number of deleted keys.
+ */
+export async function deletePrefix(prefix, revision) {
+  checkKeepsMarks(prefixSpan(prefix));
+  const range = prefixRange(prefix);
+  const { succeeded, responses } = await call('kv/txn', {
+    compare: [{ ...range, target: 'MOD', result: 'LESS', mod_revision: String(Number(revision) + 1) }],
+    success: [{ request_delete_range: range }],
+  }, null, '');
+  if (!succeeded) throw new Error('Nothing was deleted: some of these keys have changed.');
+  return Number(responses[0].response_delete_range.deleted ?? 0);
 }

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletRollingCore
 import MartletSettings
@@ -40,7 +41,7 @@ struct SuspectChanges {
     ) async -> [FailedChange] {
         guard state.stopReason != nil else { return [] }
         let selections: [SuspectChanges] = prefixes.compactMap { SuspectChanges(under: $0, state) }
-        var suspects: [KeyChanges.Change] = []
+        var suspects: [KeyChanges.Transition] = []
         for selection in selections {
             do {
                 suspects += try await selection.read(client)
@@ -61,15 +62,15 @@ struct SuspectChanges {
         return FailedChange.inUndoOrder(changes)
     }
 
-    private func read(_ client: KVClient) async throws -> [KeyChanges.Change] {
+    private func read(_ client: KVClient) async throws -> [KeyChanges.Transition] {
         let all: KeyChanges = try await KeyChanges.read(client, .prefix([UInt8](prefix)))
         return Dictionary(grouping: all.changes, by: \.pair.key).values.flatMap(suspects)
     }
 
     /// Selects among one key's changes. An expiry cannot be undone, but the `put --ttl` that replaced
     /// a permanent value can.
-    private func suspects(in changes: [KeyChanges.Change]) -> [KeyChanges.Change] {
-        let suspects: [KeyChanges.Change] = Self.inEffect(changes.filter(wasApplied))
+    private func suspects(in changes: [KeyChanges.Transition]) -> [KeyChanges.Transition] {
+        let suspects: [KeyChanges.Transition] = Self.inEffect(changes.filter(wasApplied))
         guard let last = suspects.last, last.isDeletion, last.note?.automatic != false,
             let expired = last.replaced, expired.lease != 0,
             let put = changes.last(where: {
@@ -79,14 +80,14 @@ struct SuspectChanges {
         return suspects.filter { $0.pair.modRevision < put.pair.modRevision } + [put]
     }
 
-    private func wasApplied(_ change: KeyChanges.Change) -> Bool {
+    private func wasApplied(_ change: KeyChanges.Transition) -> Bool {
         after < change.pair.modRevision && change.pair.modRevision <= through
             && !ignored.contains(change.pair.key)
     }
 
     /// Omits those of one key's changes that a later one has taken back, and that later one.
-    private static func inEffect(_ changes: [KeyChanges.Change]) -> [KeyChanges.Change] {
-        var inEffect: [KeyChanges.Change] = []
+    private static func inEffect(_ changes: [KeyChanges.Transition]) -> [KeyChanges.Transition] {
+        var inEffect: [KeyChanges.Transition] = []
         for change in changes {
             inEffect.append(change)
             let start: Int? = inEffect.firstIndex {

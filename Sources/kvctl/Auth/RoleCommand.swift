@@ -1,7 +1,9 @@
 import ArgumentParser
 import EtcdMessages
 import KVClient
+import MartletChanges
 import MartletClientCommand
+import MartletSettings
 
 /// `kvctl role …`.
 struct RoleCommand: AsyncParsableCommand {
@@ -99,17 +101,24 @@ struct RoleCommand: AsyncParsableCommand {
 
         @OptionGroup var globals: GlobalOptions
 
-        func validate() throws {
-            try everything.check(keys.key)
+        func validate() throws { try keys.selection(everything) }
+
+        /// Returns the keys to grant.
+        func check(_ session: ChangeSession) async throws -> KeyRange {
+            let range: KeyRange = try keys.selection(everything).range
+            try await session.checkIsOneDirectory(range)
+            return range
         }
 
         func run() async throws {
-            try await globals.change(
-                "Role \(role.text) updated", check: RoleCommand.check(role)
-            ) { client throws(KVClientError) in
-                try await client.roleGrantPermission(role.text, access.type, keys.range)
+            let client: KVClient = try globals.makeClient()
+            let range: KeyRange = try await check(ChangeSession(client, globals))
+            let header = try await writing(check: RoleCommand.check(role)) {
+                () throws(KVClientError) in
+                try await client.roleGrantPermission(role.text, access.type, range)
             }
-            await keys.noteNoMatch(try globals.makeClient())
+            Output.write(globals.printer.done("Role \(role.text) updated", header))
+            await keys.noteNoMatch(client)
         }
     }
 
@@ -127,16 +136,17 @@ struct RoleCommand: AsyncParsableCommand {
 
         @OptionGroup var globals: GlobalOptions
 
-        func validate() throws {
-            try everything.check(keys.key)
-        }
+        /// It affects only a permission for exactly these keys, so it needs no other check.
+        func validate() throws { try everything.selection(keys.key, .key) }
 
         func run() async throws {
             try await globals.change(
                 "Permission of \(Printer.revoked(keys)) is revoked from role \(role.text)",
                 check: RoleCommand.check(role)
             ) { client throws(KVClientError) in
-                try await client.roleRevokePermission(role.text, keys.range)
+                try await client.roleRevokePermission(
+                    role.text,
+                    everything.all && keys.isSingleKey ? .prefix(keys.key.rawBytes) : keys.range)
             }
         }
     }

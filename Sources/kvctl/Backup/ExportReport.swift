@@ -1,5 +1,6 @@
 import KVCore
 import MartletJSONCoding
+import MartletSettings
 
 /// What an export to etcd's format contains, and what it leaves out.
 struct ExportReport {

@@ -6,6 +6,7 @@ import KVClient
 import KVCore
 import MartletClientCommand
 import MartletFileAccess
+import MartletSettings
 
 extension SnapshotCommand {
     struct Export: AsyncParsableCommand {

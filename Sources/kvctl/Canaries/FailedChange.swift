@@ -1,6 +1,7 @@
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletJSONCoding
 import MartletSettings
@@ -21,20 +22,21 @@ struct FailedChange {
 
     /// The whole change that some suspect writes under an application's prefixes belong to.
     init(
-        _ writes: [KeyChanges.Change], under prefixes: [Data], _ client: KVClient,
+        _ writes: [KeyChanges.Transition], under prefixes: [Data], _ client: KVClient,
         _ globals: GlobalOptions, isRead: (Data) -> Bool
     ) async {
         let revision: Int64 = writes[writes.count - 1].pair.modRevision
         self.revision = revision
         // If this fails, the undo itself says that it is partial.
         let effects: [Etcd.ChangeRecord] =
-            (try? await WholeChange(containing: revision, client).effects) ?? []
+            (try? await WholeChange(containing: revision, ChangeSession(client, globals)).effects)
+            ?? []
         let others: [Etcd.ChangeRecord] = effects.filter { !isRead($0.kv.key) }
         keys = Set(writes.map(\.pair.key)).sorted { $0.precedes($1) }
         authors = Self.authors(of: writes, globals.printer)
         let scope: String = WholeChange.scope(
             of: keys + effects.map(\.kv.key), preferring: prefixes)
-        undo = UndoCommand.advice(revision: revision, under: scope, globals)
+        undo = Undo.command(revision: revision, under: scope, Terminal(globals: globals))
         otherKeys = others.map(\.kv.key)
         for batch in Batches.of(others, byteCount: \.kv.value.count) {
             guard let now = try? await client.pairs(of: batch.map(\.kv.key)) else { break }
@@ -82,19 +84,20 @@ struct FailedChange {
     }
 
     /// The staged values of a canary rollout. It has no authors if the caller may not read them.
-    init(_ entry: Rollouts.Entry, _ client: KVClient, _ globals: GlobalOptions) async {
+    init(_ entry: StoredRollout, _ client: KVClient, _ globals: GlobalOptions) async {
         let name: String = String(rawBytes: entry.rollout.prefix).shellQuoted
         let first: Int64 = entry.values.map(\.modRevision).min() ?? entry.revision
         let staged: KeyChanges? = try? await KeyChanges.read(
             client, Rollout.valueRange(.prefix(entry.rollout.prefix)))
         revision = entry.values.map(\.modRevision).max() ?? entry.revision
-        keys = entry.values.map(Rollouts.stableKey)
+        keys = entry.values.map(StoredRollout.stableKey)
         authors = Self.authors(
             of: staged?.changes.filter { $0.pair.modRevision >= first } ?? [], globals.printer)
         undo = globals.connection.suggestion("kvctl rollout abort \(name)")
     }
 
-    private static func authors(of changes: [KeyChanges.Change], _ printer: Printer) -> [String] {
+    private static func authors(of changes: [KeyChanges.Transition], _ printer: Printer) -> [String]
+    {
         Set(changes.map { $0.note.map(printer.author) ?? "an application" }).sorted()
     }
 

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletChanges
 import MartletJSONCoding
 import MartletSettings
 
@@ -50,7 +51,7 @@ extension Printer {
         var untested: Int = 0
         var app: String?
 
-        init(_ entry: Rollouts.Entry, _ reports: [SubscriberStatus]) {
+        init(_ entry: StoredRollout, _ reports: [SubscriberStatus]) {
             let progress = RolloutProgress(entry, reports)
             prefix = entry.rollout.prefix
             target = "\(entry.rollout.target)"

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletJSONCoding
 import MartletSettings
@@ -201,94 +202,14 @@ struct RolloutCommand: AsyncParsableCommand {
             let target = try Rollouts.target(to)
             let rollouts = Rollouts(try globals.makeClient(reason: reason))
             let entry = try await rollouts.find(prefix, globals).entry
-            try await rollouts.widen(entry, to: target)
+            try await rollouts.store.widen(entry, to: target)
             await rollouts.warnIfUnmatched(
-                Rollout(prefix: entry.rollout.prefix, target: target, salt: entry.rollout.salt))
+                Rollout(prefix: entry.rollout.prefix, target: target, salt: entry.rollout.salt),
+                Terminal(globals: globals))
             Output.write(
                 globals.printer.result(
                     "OK", [("prefix", .base64(entry.rollout.prefix)), ("to", .string("\(target)"))])
             )
-        }
-    }
-
-    struct Promote: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "promote",
-            abstract: "Make the staged values the stable values for all clients.",
-            discussion: """
-                Fails unless all selected subscribers, and at least one, have applied the staged \
-                values. Without -m, the change history records the reason of `rollout start`.
-
-                With --wait, it waits for those subscribers, promotes, and then waits for all other \
-                readers, as put --wait does.
-                """)
-
-        @Argument(help: "The rollout's key or key prefix.")
-        var prefix: String
-
-        @OptionGroup var waiting: WriteWaitOptions
-
-        @Flag(
-            inversion: .prefixedNo, help: "Promote only values that the subscribers have applied.")
-        var requireApplied: Bool = true
-
-        @OptionGroup var atomicity: AtomicOption
-
-        @OptionGroup var reason: ReasonOption
-
-        @OptionGroup var globals: GlobalOptions
-
-        private func approve(_ wait: RolloutWait) throws(CommandFailure) {
-            let failure: String? = wait.entry.failures.first.map {
-                "\($0.instance) failed to apply the staged values (\($0.reason))"
-            }
-            guard failure != nil || !wait.progress.isComplete else {
-                if let gap = wait.progress.gap { Output.printError("warning: \(gap)") }
-                return
-            }
-            guard requireApplied else { return }
-            let commands: [String] = ["--wait", "--no-require-applied"].map {
-                globals.connection.suggestion("kvctl rollout promote \(prefix.shellQuoted) \($0)")
-            }
-            throw CommandFailure(
-                "cannot promote: \(failure ?? wait.progress.summary). To wait for the subscribers, "
-                    + "run: \(commands[0]). To promote untested values, run: \(commands[1])")
-        }
-
-        func run() async throws {
-            var rollouts = Rollouts(try globals.makeClient(reason: reason))
-            let loop: WaitLoop = waiting.options.begin()
-            var wait = try await RolloutWait(rollouts, prefix: prefix, waiting.options, globals)
-            if waiting.wait {
-                let outcome: RolloutOutcome = try await wait.run()
-                try wait.check(outcome)
-                guard outcome != .promoted else {
-                    throw CommandFailure("another client has already promoted this rollout")
-                }
-            } else if requireApplied, wait.looksApplied {
-                try await wait.findCrashes(among: wait.progress.applied)
-            }
-            let entry: Rollouts.Entry = wait.entry
-            let inherited = entry.rollout.reason
-            if reason.text.isEmpty, 1...ReasonOption.maximumBytes ~= inherited.utf8.count {
-                var reason = reason
-                reason.text = inherited
-                rollouts = Rollouts(try globals.makeClient(reason: reason))
-            }
-            let values: WrittenValues = .keys(
-                Dictionary(entry.values.map { (Rollouts.stableKey($0), $0.value) }) { $1 })
-            var arrival: WriteWait? = try await WriteWait(for: values, waiting, loop, globals)
-            let count = try await rollouts.promote(entry, atomicity, globals) { try approve(wait) }
-            let result: (Printer) -> [UInt8] = {
-                $0.result(
-                    "promoted \(Words.count(count, "value"))",
-                    [
-                        ("prefix", .base64(entry.rollout.prefix)),
-                        ("promoted", .integer(Int64(count))),
-                    ])
-            }
-            if arrival?.printsResult != true { Output.write(result(globals.printer)) }
-            try await arrival?.run(globals.printer, result: result)
         }
     }
 
@@ -306,12 +227,13 @@ struct RolloutCommand: AsyncParsableCommand {
         func run() async throws {
             let rollouts = Rollouts(try globals.makeClient(reason: reason))
             let entry = try await rollouts.find(prefix, globals).entry
-            let (promoted, revisions) = try await rollouts.promotedPart(entry)
-            try await rollouts.end(entry)
+            let (promoted, revisions) = try await rollouts.store.promotedPart(of: entry)
+            try await rollouts.store.end(entry)
             if promoted > 0 {
                 let commands: [String] = revisions.map {
-                    UndoCommand.advice(
-                        revision: $0, under: String(rawBytes: entry.rollout.prefix), globals)
+                    Undo.command(
+                        revision: $0, under: String(rawBytes: entry.rollout.prefix),
+                        inBatches: true, Terminal(globals: globals))
                 }
                 Output.note(
                     "kvctl: an interrupted promotion has already made \(Words.count(promoted, "value")) stable. To revert: "

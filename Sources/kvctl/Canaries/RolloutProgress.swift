@@ -1,6 +1,7 @@
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletChanges
 import MartletSettings
 
 /// Which of the subscribers that a rollout selects have applied its staged values, and whether that
@@ -28,9 +29,9 @@ struct RolloutProgress: Equatable {
     private var firstCount: Int = 0
 
     /// Only subscribers that read one of the staged keys count.
-    init(_ entry: Rollouts.Entry, _ reports: [SubscriberStatus]) {
+    init(_ entry: StoredRollout, _ reports: [SubscriberStatus]) {
         let rollout: Rollout = entry.rollout
-        let staged: [Data] = entry.values.map(Rollouts.stableKey)
+        let staged: [Data] = entry.values.map(StoredRollout.stableKey)
         var untested: [Data] = staged
         for report in reports where staged.contains(where: report.reads) {
             let reader = Reader(name: report.subscriber.name, label: report.label)

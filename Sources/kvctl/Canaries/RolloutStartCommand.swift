@@ -2,20 +2,21 @@ import ArgumentParser
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletJSONCoding
 import MartletSettings
 
 extension RolloutCommand {
     /// `kvctl rollout start`.
-    struct Start: AsyncParsableCommand {
+    struct Start: WritingCommand {
         static let configuration = CommandConfiguration(
             commandName: "start",
             abstract: "Start a rollout of one key, of a directory, or of another prefix.",
             discussion: """
                 --from and --from-prefix read their source as kvctl import does; other keys are \
                 unchanged. Selection is deterministic: a subscriber in 10% is also in 20%, and \
-                stays selected across restarts.
+                stays selected across restarts. With --wait, it then waits as kvctl rollout status does.
 
                   kvctl rollout start config --from ./new --to 10%
                   kvctl rollout start prod --from-prefix staging --exclude db/ --to name=web-1
@@ -55,12 +56,14 @@ extension RolloutCommand {
 
         @OptionGroup var files: FileTreeOptions
 
-        @OptionGroup var reason: ReasonOption
+        @OptionGroup var options: PlanOptions
+
+        @OptionGroup var waiting: WaitOptions
 
         @OptionGroup var globals: GlobalOptions
 
         /// Nil for a rollout of one key.
-        private var origin: ImportSource.Origin? {
+        private var origin: ImportOrigin? {
             from.map { .directory($0) } ?? fromPrefix.map { .prefix(DirectoryPrefix($0.rawBytes)) }
         }
 
@@ -69,7 +72,8 @@ extension RolloutCommand {
                 throw ValidationError(
                     "give exactly one of a value, --file, --from and --from-prefix")
             }
-            try everything.check(prefix)
+            try everything.selection(prefix, .directory)
+            try options.check(waiting)
             guard origin != nil || files.exclude.isEmpty else {
                 throw ValidationError("--exclude requires --from or --from-prefix")
             }
@@ -80,123 +84,99 @@ extension RolloutCommand {
             }
         }
 
-        func run() async throws {
+        func run(in context: WriteContext) async throws {
             let target: RolloutTarget = try Rollouts.target(to)
-            let rollouts = Rollouts(try globals.makeClient(reason: reason))
             var rollout = Rollout(
                 prefix: origin == nil ? prefix.rawBytes : DirectoryPrefix(prefix.rawBytes).bytes,
                 target: target, salt: String(UInt64.random(in: 0 ... .max), radix: 36))
             rollout.stopsOnFailure = !continueOnFailure
-            rollout.reason = reason.text
-            try await rollouts.checkNoOverlap(rollout.prefix)
-            let changes: [ImportPlan.Change] =
-                if let origin {
-                    try await start(rollout, from: origin, rollouts)
-                } else {
-                    [try await startOneKey(rollout, rollouts)]
+            rollout.reason = options.reason.text
+            try await context.store.checkNoRollout(overlaps: rollout.prefix)
+            var plan: ChangePlan =
+                if let origin { try await plan(from: origin, context) } else {
+                    try await planOneKey(context)
                 }
-            await rollouts.warnIfUnmatched(rollout)
-            Output.write(
+            plan.route = .staged(rollout)
+            plan.check = "kvctl rollout status"
+            try await context.session.carryOut(
+                plan, options.settings,
+                preview: { plan, _ in
+                    context.console.write(globals.printer.keys(of: plan.operations))
+                })
+            let rollouts = Rollouts(context.client, store: context.store)
+            await rollouts.warnIfUnmatched(rollout, context.console)
+            var members: [(String, JSON)] =
+                [("prefix", .base64(rollout.prefix)), ("to", .string("\(target)"))]
+                + Printer.json(putsOf: plan.operations)
+            if options.dryRun { members.append(("dry_run", .bool(true))) }
+            let values: String = Words.count(plan.operations.count, "value")
+            context.console.write(
                 globals.printer.result(
-                    "staged \(Words.count(changes.count, "value")) for \(target)",
-                    [("prefix", .base64(rollout.prefix)), ("to", .string("\(target)"))]
-                        + ImportCommand.json(changes)))
+                    "\(options.dryRun ? "would stage" : "staged") \(values) for \(target)", members)
+            )
+            guard waiting.wait else { return }
+            var wait = try await RolloutWait(rollouts, prefix: prefix, waiting, globals)
+            let outcome: RolloutOutcome = try await wait.run()
+            try wait.check(outcome)
         }
 
-        private func startOneKey(
-            _ rollout: Rollout, _ rollouts: Rollouts
-        ) async throws -> ImportPlan.Change {
-            let key = rollout.prefix
-            let client = rollouts.client
-            let content: [UInt8] = try ValueInput.read(value, file: file) ?? []
-            let stable: Etcd.KeyValue? = try await client.get(key)
-            guard stable?.value != Data(content) else {
+        private func planOneKey(_ context: WriteContext) async throws -> ChangePlan {
+            let key: [UInt8] = prefix.rawBytes
+            let content = Data(
+                try ValueInput.read(value, file: file, input: context.console.input) ?? [])
+            let stable: Etcd.KeyValue? = try await context.store.range(.keys(.key(key))).kvs.first
+            guard stable?.value != content else {
                 throw CommandFailure(
                     "\(prefix.shellQuoted) already has this value, so the rollout was not started")
             }
             if stable == nil {
-                await SlashHint.note(forKey: key, client, directoryAdvice: "use --from DIRECTORY")
+                let hints = SlashHint(context.store)
+                context.session.note(
+                    hint: await hints.hint(forKey: key, directoryAdvice: "use --from DIRECTORY"))
             }
-            let change = ImportPlan.Change(
-                key: key, kind: stable == nil ? .new : .changed)
-            ImportCommand.show([change], globals.printer)
-            try await StoredRules.check([(key, content)], client)
-            let write = KeyWrite(key: Data(Rollout.valueKey(key)), value: Data(content))
-            try await rollouts.start(rollout) { isOwn in
-                try await rollouts.change(KVTransaction([write], if: [isOwn]))
-            }
-            return change
+            var put: KeyOperation = .put(key, PlannedValue(content))
+            put.storedRevision = stable?.modRevision ?? 0
+            return ChangePlan(computed: [put])
         }
 
-        private func start(
-            _ rollout: Rollout, from origin: ImportSource.Origin, _ rollouts: Rollouts
-        ) async throws -> [ImportPlan.Change] {
-            let client: KVClient = rollouts.client
-            let source: ImportSource = try await ImportSource.read(
-                origin, for: DirectoryPrefix(prefix.rawBytes), files, client)
-            let plan: ImportPlan = try await ImportPlan(source, client)
-            for failure in plan.failures { Output.printError(failure) }
-            guard source.failureCount == 0, plan.failures.isEmpty else {
+        private func plan(from origin: ImportOrigin, _ context: WriteContext) async throws
+            -> ChangePlan
+        {
+            let source: ImportSource = try await origin.read(
+                for: everything.selection(prefix, .directory), files, context.session)
+            var settings: WriteSettings = options.settings
+            // The import's advice, to leave out the unreadable files, does not apply to a rollout.
+            settings.allowsBatches = true
+            let job = try await Import(
+                source, by: try? context.client.userName(), settings, context.session)
+            guard job.failureCount == 0 else {
                 throw CommandFailure("some files could not be read, so the rollout was not started")
             }
-            try await plan.checkMarks(of: origin, client, globals)
-            if case .prefix = origin { await noteOmittedDeletions(source, client) }
-            guard !plan.changes.isEmpty else {
+            // A directory may hold only the changed files, but a prefix is a whole configuration.
+            if case .prefix = origin, let stale = try? await job.staleKeys(in: context.store),
+                !stale.isEmpty
+            {
+                context.console.note(
+                    "note: a rollout cannot delete keys, so it leaves \(Words.count(stale.count, "key")) "
+                        + "that \(source.wording.name) lacks: \(Words.list(stale.map(\.quoted))). Delete "
+                        + "obsolete ones after the promotion")
+            }
+            guard !job.plan.operations.isEmpty else {
                 throw CommandFailure(
                     "the \(source.wording.item)s in \(source.wording.name) match the stable values, "
                         + "so the rollout was not started")
             }
-            ImportCommand.show(plan.changes, globals.printer)
-            await OverwriteNotes.print(for: plan, client, globals.printer)
-            if plan.unchangedCount == 0 { await SlashHint.note(for: rollout.prefix, client) }
             // Only the file with a directory's own value has a key outside the prefix.
-            if let other = plan.changes.first(where: { !$0.key.starts(with: rollout.prefix) }),
-                case .file(_, let path)? = source.entries.first(where: { $0.key == other.key })?
-                    .content
-            {
-                let key = String(rawBytes: other.key)
+            if let own = job.plan.operations.first(where: {
+                !$0.key.starts(with: source.destination.bytes)
+            }) {
+                let key = String(rawBytes: own.key)
                 throw CommandFailure(
-                    "a rollout covers only the keys under \(key)/, not \(key) itself; remove the "
-                        + "file \(String(rawBytes: path)), and change that key with "
-                        + "kvctl put")
+                    "a rollout covers only the keys under \(key)/, not \(key) itself; remove the file "
+                        + "\(String(rawBytes: KeyPathMapping.ownValue)), and change that key with kvctl put"
+                )
             }
-            try await rollouts.start(rollout) { try await stage(plan, if: $0, client) }
-            return plan.changes
-        }
-
-        /// A directory may hold only the changed files, but a prefix is a whole configuration.
-        private func noteOmittedDeletions(_ source: ImportSource, _ client: KVClient) async {
-            guard let stale = try? await PrunePlan(source, client).stale, !stale.isEmpty else {
-                return
-            }
-            Output.note(
-                "kvctl: note: a rollout cannot delete keys, so it leaves "
-                    + "\(Words.count(stale.count, "key")) that \(source.wording.name) lacks: "
-                    + Words.list(stale.map { String(rawBytes: $0.key).shellQuoted })
-                    + ". Delete obsolete ones after the promotion")
-        }
-
-        private func stage(
-            _ plan: ImportPlan, if isOwn: KVTransaction.Condition, _ client: KVClient
-        )
-            async throws
-        {
-            let writer = ImportWriter(
-                ChangeWriter(client), timeout: globals.connection.commandTimeout.duration,
-                to: ImportWriter.Destination(
-                    place: Rollout.valueKey,
-                    condition: (isOwn, "another client has aborted this rollout")))
-            var failures: [String] = []
-            try await writer.writeBatches(plan) { _, failure in
-                if let failure { failures.append(failure) }
-            }
-            // Print each distinct error once.
-            for failure in Set(failures).sorted() { Output.printError(failure) }
-            guard failures.isEmpty else {
-                throw CommandFailure(
-                    "could not stage \(Words.count(failures.count, "value")), so the rollout was "
-                        + "not started")
-            }
+            return job.plan
         }
     }
 }

@@ -1,13 +1,14 @@
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletConfigDocuments
 
 /// A subscriber that passes a document on as text is affected by a comment, but needs no canary for it.
 extension Rollouts {
     /// False if that cannot be read.
-    func changesOnlyComments(_ entry: Entry) async -> Bool {
+    func changesOnlyComments(_ entry: StoredRollout) async -> Bool {
         for staged in entry.values {
-            let key: Data = Self.stableKey(staged)
+            let key: Data = StoredRollout.stableKey(staged)
             guard let format = DocumentFormat(fileName: key),
                 let stable = try? await client.get(key),
                 let before = Self.meaning(of: Array(stable.value), format),

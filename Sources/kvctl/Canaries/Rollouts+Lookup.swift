@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletRollingCore
 import MartletSettings
@@ -8,7 +9,7 @@ extension Rollouts {
     /// Reads all rollouts, and finds the one that a command's argument names. Without one, the user
     /// may mean a rolling change, so the error describes the applications that the argument fits.
     func find(_ argument: String, isWaiting: Bool = false, _ globals: GlobalOptions) async throws
-        -> (state: State, entry: Entry)
+        -> (state: State, entry: StoredRollout)
     {
         let failure: any Error
         do {

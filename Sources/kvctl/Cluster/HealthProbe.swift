@@ -1,6 +1,7 @@
 import EtcdMessages
 import EtcdWire
 import KVClient
+import MartletChanges
 
 /// One round of `endpoint health`.
 struct HealthProbe: Sendable {

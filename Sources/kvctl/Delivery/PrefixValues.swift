@@ -1,6 +1,7 @@
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletChanges
 
 /// The current values of a watched key or prefix.
 struct PrefixValues: Equatable, Sendable {

@@ -1,6 +1,7 @@
 import ArgumentParser
 import KVClient
 import MartletClientCommand
+import MartletSettings
 
 /// `kvctl doctor`.
 struct DoctorCommand: AsyncParsableCommand {

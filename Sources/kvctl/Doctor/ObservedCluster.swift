@@ -1,6 +1,7 @@
 import EtcdMessages
 import EtcdWire
 import KVClient
+import MartletChanges
 import MartletSettings
 
 /// The members that respond with one cluster ID. Revisions cannot identify the right one of two

@@ -8,8 +8,8 @@ struct ConfirmCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "confirm", abstract: "Confirm a change so that it is not reverted.",
         discussion: """
-            With --confirm-within, put, edit, import, del, txn, undo and rollback print an ID to \
-            confirm. Without an ID, this command lists pending changes and recent outcomes.
+            With --confirm-within, a command that writes values prints an ID to confirm. \
+            Without an ID, this command lists pending changes and recent outcomes.
 
               kvctl import ./new --prefix config/ --confirm-within 10m
               kvctl confirm 694d8e0a5f3c1b02

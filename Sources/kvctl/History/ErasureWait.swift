@@ -1,6 +1,7 @@
 import EtcdMessages
 import EtcdWire
 import KVClient
+import MartletSettings
 
 /// Waits until every member has erased the values that the purges up to a revision have removed.
 ///

@@ -3,6 +3,7 @@ import EtcdWire
 import FoundationEssentials
 import KVClient
 import KVCore
+import MartletChanges
 import MartletClientCommand
 import MartletJSONCoding
 import MartletSettings
@@ -44,7 +45,7 @@ struct HistoryCommand: AsyncParsableCommand {
         func run() async throws {
             let client = try globals.makeClient()
             let subtree = Subtree(text: key, isKey: !prefix)
-            let (ranges, _) = try await HistoryReader.readable(subtree.ranges, by: client)
+            let (ranges, _) = try await HistoryReader.readable(subtree.ranges, in: client)
             var past = try await KeyChanges.read(client, ranges[0])
             for range in ranges.dropFirst() { past.add(try await KeyChanges.read(client, range)) }
             if past.compactedRevision > 0, globals.writeOut != .json {
@@ -68,7 +69,7 @@ struct HistoryCommand: AsyncParsableCommand {
         }
     }
 
-    struct Keep: AsyncParsableCommand {
+    struct Keep: WritingCommand {
         static let configuration = CommandConfiguration(
             commandName: "keep",
             abstract: "Also retain the changes that applications make under a prefix.",
@@ -88,12 +89,12 @@ struct HistoryCommand: AsyncParsableCommand {
         @Flag(help: "Go back to retaining only manual changes.")
         var stop = false
 
-        @OptionGroup var reason: ReasonOption
+        @OptionGroup var options: PlanOptions
 
         @OptionGroup var globals: GlobalOptions
 
         func validate() throws {
-            if prefix != nil || stop { try everything.check(prefix) }
+            if prefix != nil || stop { try selection() }
             guard RetainedVersions.allowed.contains(versions) else {
                 throw ValidationError(
                     "--versions must be from \(RetainedVersions.allowed.lowerBound) to "
@@ -101,32 +102,30 @@ struct HistoryCommand: AsyncParsableCommand {
             }
         }
 
-        func run() async throws {
-            let client = try globals.makeClient(reason: reason)
-            guard let prefix = everything.all ? "" : prefix else { return try await list(client) }
-            let key = ReservedKeys.history + prefix.rawBytes
-            let check = "kvctl history keep"
-            await SlashHint.note(for: prefix.rawBytes, client)
-            guard !stop else {
-                var request = Etcd.DeleteRangeRequest()
-                request.key = Data(key)
-                let response = try await writing(check: check) { () throws(KVClientError) in
-                    try await client.delete(request)
-                }
-                guard response.deleted > 0 else {
-                    throw CommandFailure(
-                        "no retention is configured for this prefix; kvctl history keep lists the prefixes"
-                    )
-                }
-                return Output.write(globals.printer.done("OK", response.header))
+        /// To end a retention, its name is enough.
+        @discardableResult
+        private func selection() throws(ValidationError) -> Selection {
+            try everything.selection(prefix ?? "", stop ? .key : .prefix)
+        }
+
+        func run(in context: WriteContext) async throws {
+            guard prefix != nil || everything.all else { return try await list(context.client) }
+            let keys: Selection = try selection()
+            let key: [UInt8] = ReservedKeys.history + keys.text.rawBytes
+            context.session.note(
+                hint: await SlashHint(context.store).hint(forPrefix: keys.text.rawBytes))
+            var plan = ChangePlan(literal: [
+                stop ? .delete(key: key) : .put(key, PlannedValue(Data("\(versions)".utf8)))
+            ])
+            plan.governedKeys = keys
+            plan.check = "kvctl history keep"
+            let result: ChangeResult = try await context.session.carryOut(plan, options.settings)
+            guard !result.writes.isEmpty else {
+                throw CommandFailure(
+                    "no retention is configured for this prefix; kvctl history keep lists the prefixes"
+                )
             }
-            var request = Etcd.PutRequest()
-            request.key = Data(key)
-            request.value = Data("\(versions)".utf8)
-            let response = try await writing(check: check) { () throws(KVClientError) in
-                try await client.put(request)
-            }
-            Output.write(globals.printer.done("OK", response.header))
+            context.printDone(result)
         }
 
         private func list(_ client: KVClient) async throws {

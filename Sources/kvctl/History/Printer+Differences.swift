@@ -1,6 +1,8 @@
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletJSONCoding
+import MartletSettings
 
 extension Printer {
     /// The difference between two states, key by key.

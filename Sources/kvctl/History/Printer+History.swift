@@ -1,7 +1,9 @@
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletJSONCoding
+import MartletSettings
 
 extension Printer {
     /// - Parameter namesKeys: whether to print each change's key.
@@ -46,7 +48,7 @@ extension Printer {
 
     /// The keys of one command, under one author and reason.
     private func appendCommand(
-        _ changes: [KeyChanges.Change], _ note: Etcd.ChangeNote, to text: inout TextBuilder
+        _ changes: [KeyChanges.Transition], _ note: Etcd.ChangeNote, to text: inout TextBuilder
     ) {
         let first: Int64 = changes[0].pair.modRevision
         let last: Int64 = changes[changes.count - 1].pair.modRevision
@@ -58,18 +60,18 @@ extension Printer {
         }
     }
 
-    private func headline(of change: KeyChanges.Change, namesKey: Bool) -> String {
+    private func headline(of change: KeyChanges.Transition, namesKey: Bool) -> String {
         "revision \(change.pair.modRevision) "
             + (change.isDeletion ? "DELETE" : "PUT version \(change.pair.version)")
             + (namesKey ? " \(cell(change.pair.key))" : "")
     }
 
-    private func appendDifference(of change: KeyChanges.Change, to text: inout TextBuilder) {
+    private func appendDifference(of change: KeyChanges.Transition, to text: inout TextBuilder) {
         if change.hasUnknownPast { text.line("  the previous value is not retained") }
         appendDifference(of: change.pair.key, from: change.before, to: change.after, to: &text)
     }
 
-    private func json(_ change: KeyChanges.Change) -> JSON {
+    private func json(_ change: KeyChanges.Transition) -> JSON {
         JSONObject {
             // The event type DELETE, as in the API.
             if change.isDeletion { $0.add("type", Int64(1)) }
@@ -81,8 +83,10 @@ extension Printer {
     static func json(_ note: Etcd.ChangeNote) -> JSON {
         JSONObject {
             $0.add("time", note.time)
+            let origin = ChangeOrigin(text: note.address)
             for (name, text) in [
-                ("user", note.user), ("address", note.address), ("reason", note.reason),
+                ("user", note.user), ("address", origin.address),
+                ("stated_author", origin.author ?? ""), ("reason", note.reason),
             ] where !text.isEmpty { $0.add(name, .string(text)) }
             if note.automatic { $0.add("automatic", .bool(true)) }
             guard note.hasIdentity else { return }
@@ -97,12 +101,13 @@ extension Printer {
         return "\(TimeText.text(UInt64(clamping: note.time))) \(author(note))\(reason)"
     }
 
-    /// The user, or the client's address if authentication is disabled.
+    /// The user. Without authentication, it is who the client says it is, or else its address.
     func author(_ note: Etcd.ChangeNote) -> String {
-        cell(Data((note.user.isEmpty ? note.address : note.user).utf8))
+        let origin = ChangeOrigin(text: note.address)
+        return cell(Data((note.user.isEmpty ? origin.author ?? origin.address : note.user).utf8))
     }
 
-    private func value(of change: KeyChanges.Change) -> String {
+    private func value(of change: KeyChanges.Transition) -> String {
         switch disclosure.treatment(change.pair.key) {
         case .shown: block(change.pair.value)
         case .concealed: change.isDeletion ? "" : "(secret)"

@@ -1,6 +1,7 @@
 import ArgumentParser
 import EtcdWire
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletJSONCoding
 import MartletSettings
@@ -25,6 +26,11 @@ extension HistoryCommand {
         @Flag(help: "Purge every key that starts with an argument, also deleted ones.")
         var prefix: Bool = false
 
+        @OptionGroup var everything: AllKeysOption
+
+        @Flag(help: "Succeed also if a key has no trace left, as after an earlier purge.")
+        var allowEmpty: Bool = false
+
         @Flag(
             inversion: .prefixedNo,
             help: """
@@ -43,13 +49,25 @@ extension HistoryCommand {
         /// The purges that are sent at once, so that they share the members' syncs.
         private static let concurrentPurges: Int = 64
 
-        func validate() throws {
-            guard keys.contains(where: \.isEmpty) else { return }
-            throw ValidationError("a key or prefix is empty; check for an unset variable")
+        func validate() throws { _ = try selections() }
+
+        private func selections() throws(ValidationError) -> [Selection] {
+            try keys.map { key throws(ValidationError) in
+                try everything.selection(key, prefix ? .prefix : .key)
+            }
+        }
+
+        /// Refuses a name that selects nothing, because the secret that it was meant for would stay.
+        func check(_ session: ChangeSession) async throws {
+            for selection in try selections() {
+                try await session.checkIsOneDirectory(selection.range)
+                if !allowEmpty { try await session.checkHasHadKeys(selection) }
+            }
         }
 
         func run() async throws {
             let client: KVClient = try globals.makeClient(reason: reason)
+            try await check(ChangeSession(client, globals))
             var remains: [String] = try await valuesInUse(client)
             let (count, revision) = try await purge(try await affectedKeys(client), client)
             var unerased: [ErasureWait.Straggler] = []
@@ -80,34 +98,28 @@ extension HistoryCommand {
                 lines: ["after \(timeout), these members may still have the values in their files:"]
                     + unerased.map { "  - \($0.name): \($0.reason)" }
                     + [
-                        "a member erases its own files as soon as it can; to check, run this command again"
+                        "a member erases its own files as soon as it can; to check, run this command again "
+                            + "with --allow-empty"
                     ],
                 status: ExitStatus.timedOut)
         }
 
-        private func range(_ name: [UInt8]) -> KeyRange { prefix ? .prefix(name) : .key(name) }
+        private func range(_ name: [UInt8]) -> KeyRange {
+            prefix || everything.all ? .prefix(name) : .key(name)
+        }
 
-        /// Describes the current and staged values, which a purge keeps. It also refuses a name that
-        /// only resembles an existing one, because that secret would stay.
+        /// Describes the current and staged values, which a purge keeps.
         private func valuesInUse(_ client: KVClient) async throws -> [String] {
             func count(_ name: [UInt8]) async throws(KVClientError) -> Int {
                 var request: Etcd.RangeRequest = .keys(range(name))
                 request.countOnly = true
                 return Int(try await client.range(request).count)
             }
-            let hints = SlashHint(client, includesHistory: true)
             var current: Int = 0
             var staged: Int = 0
             for name in keys.map(\.rawBytes) {
-                let own: Int = try await count(name)
-                let ownStaged: Int = try await count(ReservedKeys.newValues + name)
-                (current, staged) = (current + own, staged + ownStaged)
-                guard own + ownStaged == 0 else { continue }
-                let hint: String? =
-                    prefix
-                    ? await hints.hint(forPrefix: name)
-                    : await hints.hint(forKey: name, directoryAdvice: "add --prefix")
-                if let hint { throw CommandFailure("nothing was purged: \(hint)") }
+                current += try await count(name)
+                staged += try await count(ReservedKeys.newValues + name)
             }
             let owners: String =
                 prefix || keys.count > 1 ? " of \(Words.count(current, "key"))" : ""
@@ -124,7 +136,7 @@ extension HistoryCommand {
         /// that only old revisions have needs no purge of its own, because any purge erases those.
         private func affectedKeys(_ client: KVClient) async throws(KVClientError) -> Set<[UInt8]> {
             let names: [[UInt8]] = keys.map(\.rawBytes)
-            guard prefix else { return Set(names) }
+            guard prefix || everything.all else { return Set(names) }
             var found: Set<[UInt8]> = []
             for name in names {
                 for start in [[], ReservedKeys.newValues] {
@@ -134,7 +146,7 @@ extension HistoryCommand {
                     }
                 }
             }
-            return found.isEmpty ? [names[0]] : found
+            return found.isEmpty ? [range(names[0]).start] : found
         }
 
         /// Returns the number of values removed, and the revision of the last purge.
@@ -173,7 +185,7 @@ extension HistoryCommand {
                 throw CommandFailure(
                     lines: [
                         "the change history is purged, but old revisions may still have the values; "
-                            + "run this command again", "  \(error)",
+                            + "run this command again with --allow-empty", "  \(error)",
                     ],
                     status: error.kind == .outcomeUnknown
                         ? ExitStatus.outcomeUnknown : ExitStatus.failure)

@@ -1,5 +1,6 @@
 import EtcdWire
 import KVClient
+import MartletChanges
 import MartletClientCommand
 
 /// Translates a time into a revision, or explains why that is not possible.
@@ -82,6 +83,22 @@ struct TimeResolver {
                 return abs(skew) > Self.toleratedSkewMilliseconds ? skew : nil
             }
             return nil
+        }
+    }
+}
+
+extension PointInTime {
+    func revision(for reader: HistoryReader, _ client: KVClient, isRollbackTarget: Bool = false)
+        async throws -> Int64
+    {
+        switch self {
+        case .revision(let revision): return revision
+        case .time(let time):
+            let resolver = TimeResolver(
+                client: client, range: reader.ranges[0], name: reader.subtree.text)
+            let known: Int64 = try await resolver.revision(
+                at: time, isRollbackTarget: isRollbackTarget)
+            return min(known, reader.revision)
         }
     }
 }

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletJSONCoding
 import MartletSettings
@@ -41,9 +42,32 @@ struct ExportCommand: AsyncParsableCommand {
     @Flag(help: "Also write version-control metadata, such as .git.")
     var includeVcs: Bool = false
 
+    @Flag(help: "Succeed also if the prefix has no keys.")
+    var allowEmpty: Bool = false
+
     @OptionGroup var subscriber: SubscriberOption
 
     @OptionGroup var globals: GlobalOptions
+
+    /// Refuses to save nothing, before the directory is created.
+    func check(_ session: ChangeSession) async throws {
+        var request: Etcd.RangeRequest = .keys(.prefix(prefix.rawBytes))
+        request.revision = rev
+        request.limit = 1
+        request.keysOnly = true
+        guard !allowEmpty else { return }
+        // A permission for `app/` does not cover the prefix `app`.
+        for range in Subtree(text: prefix).ranges.reversed() + [.prefix(prefix.rawBytes)] {
+            request.key = Data(range.start)
+            request.rangeEnd = Data(range.end)
+            if try await !session.store.range(request).kvs.isEmpty { return }
+        }
+        let hint: String? = await SlashHint(session.store).hint(forPrefix: prefix.rawBytes)
+        throw ChangeError(
+            .selection,
+            "nothing was exported: \(hint ?? "no key starts with \(prefix.shellQuoted)")",
+            "  For a prefix that may be empty, add --allow-empty")
+    }
 
     func run() async throws {
         let client = try globals.makeClient()
@@ -53,6 +77,7 @@ struct ExportCommand: AsyncParsableCommand {
         let revision = values.revision
         var staged = Dictionary(stagedPairs.map { ($0.key, $0) }) { $1 }
         let source = try await Source(prefix.rawBytes, client, revision: revision, staged: staged)
+        if staged.isEmpty { try await check(ChangeSession(client, globals)) }
         var writer = try DirectoryWriter(folder.rawBytes, includesVersionControl: includeVcs)
         var count = 0
         var failureCount = 0
@@ -99,9 +124,6 @@ struct ExportCommand: AsyncParsableCommand {
         }
         let skippedCount = skipped.count + leased.count
         Output.note("kvctl: exported \(Words.count(count, "key")) to \(folder)")
-        if count + failureCount + skippedCount == 0 {
-            await SlashHint.note(for: prefix.rawBytes, client)
-        }
         globals.writeIfJSON([
             ("exported", .integer(Int64(count))), ("failed", .integer(Int64(failureCount))),
             ("skipped", .integer(Int64(skippedCount))),

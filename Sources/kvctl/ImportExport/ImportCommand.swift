@@ -1,21 +1,21 @@
 import ArgumentParser
-import EtcdWire
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletJSONCoding
 import MartletSettings
 
 /// `kvctl import`.
-struct ImportCommand: AsyncParsableCommand {
+struct ImportCommand: WritingCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
         abstract: "Import a directory, another prefix, or keys from a backup.",
         discussion: """
             Each key is the prefix plus the file's relative path, and its value is the file's \
             exact content. Prints the diff ("+" added, "~" modified, "-" deleted), then writes the \
-            keys that differ in one transaction. If they do not fit, nothing is written, unless all \
-            keys are new or --no-atomic is given. Other keys are kept, unless --prune deletes them. Symbolic links are \
+            keys that differ in one transaction. If they do not fit, nothing is written, unless \
+            --no-atomic is given. Other keys are kept, unless --prune deletes them. Symbolic links are \
             followed. A prefix that ends in a letter or digit gets a trailing slash: "config" \
             means "config/". If any value fails validation, nothing is written.
 
@@ -26,7 +26,8 @@ struct ImportCommand: AsyncParsableCommand {
             .git, is skipped.
 
             With --from-prefix, the source is another prefix of the store, read at one revision. \
-            Keys attached to a lease are not copied. Nothing is written if the prefixes overlap, \
+            Secret keys are neither copied nor replaced, and keys attached to a lease are not \
+            copied. Nothing is written if the prefixes overlap, \
             or if the source is empty or only partly readable.
 
               kvctl import --from-prefix staging/ --prefix prod/ --exclude db/ \\
@@ -39,7 +40,7 @@ struct ImportCommand: AsyncParsableCommand {
 
               kvctl import --from-backup backup.snap --prefix shop/ --dry-run
 
-            \(WriteWaitOptions.discussion) Unchanged keys count too, so a repeated import \
+            \(WriteOptions.discussion) Unchanged keys count too, so a repeated import \
             gives the same result.
             """)
 
@@ -61,9 +62,6 @@ struct ImportCommand: AsyncParsableCommand {
 
     @OptionGroup var everything: AllKeysOption
 
-    @Flag(help: "Print the diff and what the server would reject, without writing.")
-    var dryRun = false
-
     @Flag(help: "Also print the changed lines, except those of secret keys.")
     var diff: Bool = false
 
@@ -81,7 +79,7 @@ struct ImportCommand: AsyncParsableCommand {
     @Flag(
         help: """
             Delete the keys under the prefix that the source lacks, except excluded keys, \
-            reserved keys and keys attached to a lease.
+            secret keys, reserved keys and keys attached to a lease.
             """)
     var prune: Bool = false
 
@@ -92,16 +90,26 @@ struct ImportCommand: AsyncParsableCommand {
 
     @OptionGroup var files: FileTreeOptions
 
-    @OptionGroup var change: ChangeOptions
+    @OptionGroup var consent: ConsentOption
 
-    @OptionGroup var waiting: WriteWaitOptions
+    @OptionGroup var options: WriteOptions
 
     @OptionGroup var globals: GlobalOptions
 
-    private func origin() throws -> ImportSource.Origin {
+    private var dryRun: Bool { options.isDryRun }
+
+    private var settings: WriteSettings {
+        var settings: WriteSettings = options.settings(atomicity, consent)
+        // A comparison reports a difference of any size.
+        if exitCode, atomicity.atomic == nil { settings.allowsBatches = true }
+        if force { settings.hasConsent = true }
+        return settings
+    }
+
+    private func origin() throws -> ImportOrigin {
         let source = DirectoryPrefix((fromPrefix ?? prefix).rawBytes)
         if let fromBackup {
-            return .backup(try ImportSource.Backup(fromBackup, identity, under: source))
+            return .backup(try BackupPrefix(fromBackup, identity, under: source))
         }
         return folder.map { .directory($0) } ?? .prefix(source)
     }
@@ -114,231 +122,130 @@ struct ImportCommand: AsyncParsableCommand {
             throw ValidationError(
                 "--from-prefix is empty; name the prefix in the backup, or omit it")
         }
-        try everything.check(prefix)
+        try everything.selection(prefix, .directory)
         guard prune || !force else { throw ValidationError("--force requires --prune") }
         guard dryRun || !exitCode else { throw ValidationError("--exit-code requires --dry-run") }
         guard dryRun || deployedBy == nil else {
             throw ValidationError("--deployed-by requires --dry-run")
         }
-        try waiting.check(isDryRun: dryRun)
     }
 
-    func run() async throws {
-        let client = try globals.makeClient(reason: change.reason)
-        let origin: ImportSource.Origin = try origin()
-        let loop: WaitLoop = waiting.options.begin()
+    func run(in context: WriteContext) async throws {
+        let origin: ImportOrigin = try origin()
+        let loop: WaitLoop = options.waiting.begin()
         let source: ImportSource = try await loop.retrying {
-            try await ImportSource.read(
-                origin, for: DirectoryPrefix(prefix.rawBytes), files, client)
+            try await origin.read(
+                for: everything.selection(prefix, .directory), files, context.session)
         }
-        var wait: WriteWait? = try await WriteWait(
-            for: .imported(source, prunes: prune), waiting, loop, globals)
-        let preview: Printer = try await previewPrinter(for: origin, client)
-        let (plan, difference) = try await plan(source, client, preview)
-        try await plan.checkMarks(of: origin, isDryRun: dryRun, client, globals)
-        try await StoredRules.check(
-            plan.changes.lazy.compactMap { change in
-                (try? plan.write(for: change).value).map { (change.key, [UInt8]($0)) }
-            }, client, isDryRun: dryRun)
-        try change.check(keyCount: plan.changes.count)
-        // A dry run needs no lease for a confirmed commit.
-        let changes = dryRun ? ChangeWriter(client) : try await ChangeWriter(client, change)
-        let writer = ImportWriter(changes, timeout: globals.connection.commandTimeout.duration)
-        let written: [ImportPlan.Change] = try await apply(plan, writer)
-        let findings: ImportWriter.Findings = writer.findings
-        let failureCount =
-            source.failureCount + plan.failures.count + plan.changes.count - written.count
-        let result: [(String, JSON)] = summarize(
-            written, of: plan, source, failureCount: failureCount, findings,
-            difference.map { $0.items.map(preview.json) })
-        if failureCount > 0 || findings.unknownOutcome != nil { wait = nil }
-        let printer: Printer =
-            written.isEmpty ? globals.printer : globals.printer.awaitingConfirmation(of: changes)
-        if globals.writeOut == .json, wait == nil {
-            Output.write(printer.jsonLine(.object(result)))
+        var job = try await Import(
+            source, force ? .pruneByForce : prune ? .prune : .keep,
+            by: deployedBy ?? (try? context.client.userName()), settings, context.session)
+        job.plan.isForOtherUser = deployedBy != nil
+        var plannedCount: Int = 0
+        var changes: [JSON]?
+        /// Prints the summary of a result, and throws if a file is missing from it.
+        func conclude(_ result: ChangeResult, cause: ChangeError?) throws -> WriteContext.Report {
+            let failureCount: Int = job.failureCount + plannedCount - result.operations.count
+            let report = summarize(result, of: job, failureCount, changes, context.console)
+            let differs: Bool = exitCode && !result.operations.isEmpty
+            guard failureCount > 0 || differs else { return report }
+            context.console.write(report(context.printer(for: result)))
+            guard failureCount > 0 else { throw CommandFailure("", status: ExitStatus.differs) }
+            let items: String = Words.count(failureCount, prune ? "change" : source.wording.item)
+            throw ChangeError(
+                cause?.kind ?? .other, lines: (cause?.lines ?? []) + ["could not import \(items)"])
         }
-        if !dryRun, !written.isEmpty {
-            changes.printConfirmationHint(globals)
-            await StagedOverrides.warn(of: written.map { Data($0.key) }, client)
+        do {
+            try await context.carryOut(
+                job.plan, settings, options, loop: loop,
+                preview: { plan, _ in
+                    plannedCount = plan.operations.count
+                    changes = try await preview(plan, of: origin, context)
+                }, report: { try conclude($0, cause: nil) })
+        } catch let incomplete as IncompleteChange {
+            _ = try conclude(incomplete.result, cause: incomplete.cause)
+            throw incomplete
         }
-        if let error = findings.unknownOutcome {
-            throw CommandFailure.outcomeUnknown(error, check: "the same command with --dry-run")
-        }
-        if failureCount > 0 {
-            let noun: String = prune ? "change" : source.wording.item
-            throw CommandFailure("could not import \(Words.count(failureCount, noun))")
-        }
-        if exitCode, !written.isEmpty { throw CommandFailure("", status: ExitStatus.differs) }
-        try await wait?.run(printer) { $0.jsonLine(.object(result)) }
     }
 
-    /// Prints the counts, and returns the properties of the JSON output.
+    /// Prints the diff, unless it belongs into the JSON result. Then it returns it.
+    private func preview(_ plan: ChangePlan, of origin: ImportOrigin, _ context: WriteContext)
+        async throws -> [JSON]?
+    {
+        guard diff || secrets.showValues else {
+            context.console.write(globals.printer.keys(of: plan.operations))
+            return nil
+        }
+        var disclosure: Disclosure = try await secrets.disclosure(context.store)
+        if case .backup(let backup) = origin, !secrets.showValues {
+            disclosure = disclosure.concealing(backup.marks)
+        }
+        let printer: Printer = globals.printer.disclosing(disclosure)
+        let difference: StateDifference = try await plan.difference(in: context.store)
+        guard globals.writeOut != .json else { return difference.items.map(printer.json) }
+        context.console.write(printer.difference(difference))
+        return nil
+    }
+
+    /// Prints the counts, and returns the JSON output.
     private func summarize(
-        _ written: [ImportPlan.Change], of plan: ImportPlan, _ source: ImportSource,
-        failureCount: Int, _ findings: ImportWriter.Findings, _ changes: [JSON]?
-    ) -> [(String, JSON)] {
-        let deleted: [ImportPlan.Change] = written.filter(\.isDeletion)
-        Output.note(
-            "kvctl: \(dryRun ? "would import" : "imported"): "
-                + "\(written.count { $0.kind == .new }) new, "
-                + "\(written.count { $0.kind == .changed }) changed, "
-                + (prune ? "\(deleted.count) deleted, " : "")
-                + "\(plan.unchangedCount) unchanged, "
-                + "\(source.skippedCount) skipped (\(source.wording.skipReason)), "
+        _ result: ChangeResult, of job: Import, _ failureCount: Int, _ changes: [JSON]?,
+        _ console: any CommandConsole
+    ) -> WriteContext.Report {
+        let written: [KeyOperation] = result.operations
+        let deleted: [KeyOperation] = written.filter(\.isDeletion)
+        let created: Int = written.count(where: \.isCreation)
+        console.note(
+            "\(dryRun ? "would import" : "imported"): \(created) new, "
+                + "\(written.count - created - deleted.count) changed, "
+                + (prune ? "\(deleted.count) deleted, " : "") + "\(job.unchangedCount) unchanged, "
+                + "\(job.source.skippedCount) skipped (\(job.source.wording.skipReason)), "
                 + "\(failureCount) failed")
-        note(findings, about: written, under: plan.prefix)
-        guard globals.writeOut == .json else { return [] }
-        var members: [(String, JSON)] = Self.json(written)
+        if let revision = result.revision {
+            let scope: String = WholeChange.scope(
+                of: written.map(\.key), preferring: [Data(job.source.destination.bytes)])
+            let undo: String = Undo.command(
+                revision: revision, under: scope, inBatches: result.hasBatches, console)
+            console.note("wrote revision \(revision); to revert it: \(undo)")
+        }
+        guard globals.writeOut == .json else { return { _ in [] } }
+        var members: [(String, JSON)] = Printer.json(putsOf: written)
         if prune { members.append(("deleted", .array(deleted.map { .base64($0.key) }))) }
         members += [
-            ("unchanged", .integer(Int64(plan.unchangedCount))),
-            ("skipped", .integer(Int64(source.skippedCount))),
+            ("unchanged", .integer(Int64(job.unchangedCount))),
+            ("skipped", .integer(Int64(job.source.skippedCount))),
             ("failed", .integer(Int64(failureCount))), ("dry_run", .bool(dryRun)),
         ]
-        if let revision = findings.revision { members.append(("revision", .integer(revision))) }
+        if let revision = result.revision { members.append(("revision", .integer(revision))) }
         if let changes { members.append(("changes", .array(changes))) }
-        return members
+        return { $0.jsonLine(.object(members)) }
     }
+}
 
-    private func note(
-        _ findings: ImportWriter.Findings, about written: [ImportPlan.Change],
-        under prefix: DirectoryPrefix
-    ) {
-        if findings.isRehearsalDenied, deployedBy == nil {
-            Output.note(
-                "kvctl: could not check that the server accepts the change and its size, because "
-                    + "you may not write all of its keys")
+extension Printer {
+    /// The keys that change. JSON output lists them with the result instead.
+    func keys(of operations: [KeyOperation]) -> [UInt8] {
+        var text = TextBuilder()
+        for operation in operations where format != .json {
+            let key: String = cell(operation.key)
+            if operation.isDeletion {
+                text.line(Style.removed("- \(key)", on: 1))
+            } else if operation.isCreation {
+                text.line(Style.added("+ \(key)", on: 1))
+            } else {
+                text.line(Style.changed("~ \(key)", on: 1))
+            }
         }
-        guard let revision = findings.revision else { return }
-        let scope: String = WholeChange.scope(
-            of: written.map { Data($0.key) }, preferring: [Data(prefix.bytes)])
-        let command: String = UndoCommand.advice(revision: revision, under: scope, globals)
-        Output.note("kvctl: wrote revision \(revision); to revert it: \(command)")
-    }
-
-    private func previewPrinter(for origin: ImportSource.Origin, _ client: KVClient) async throws
-        -> Printer
-    {
-        var marks = SecretMarks()
-        if case .backup(let backup) = origin, !secrets.showValues { marks = backup.marks }
-        return globals.printer.disclosing(
-            try await secrets.disclosure(client, includesValues: diff).copying(
-                from: DirectoryPrefix((fromPrefix ?? prefix).rawBytes).bytes,
-                to: DirectoryPrefix(prefix.rawBytes).bytes, backup: marks))
-    }
-
-    /// Compares the source with the store, and prints the diff.
-    private func plan(_ source: ImportSource, _ client: KVClient, _ preview: Printer) async throws
-        -> (
-            ImportPlan, StateDifference?
-        )
-    {
-        var plan: ImportPlan = try await ImportPlan(source, client)
-        for failure in plan.failures { Output.printError(failure) }
-        // With --prune, an unreadable directory would look like deleted files.
-        if prune || atomicity.atomic != false, source.failureCount > 0 || !plan.failures.isEmpty {
-            throw CommandFailure(
-                "some files could not be read, so nothing was written; fix or remove them, or "
-                    + "import the others with --no-atomic" + (prune ? " and without --prune" : ""))
-        }
-        let pruning: PrunePlan? = prune ? try await PrunePlan(source, client) : nil
-        plan.delete(pruning?.stale ?? [])
-        let difference: StateDifference? =
-            diff || secrets.showValues ? try await plan.difference(client) : nil
-        if let difference, globals.writeOut != .json {
-            Output.write(preview.difference(difference))
-        } else {
-            Self.show(plan.changes, globals.printer)
-        }
-        try checkUnconfirmed(plan, source)
-        await OverwriteNotes.print(for: plan, by: deployedBy, client, globals.printer)
-        if plan.unchangedCount == 0 { await SlashHint.note(for: plan.prefix.bytes, client) }
-        pruning?.noteExemptions(globals.printer)
-        if !force { try pruning?.checkPlausible() }
-        return (plan, difference)
-    }
-
-    /// A write cancels the revert of an earlier confirmed commit. But the server rejects a second
-    /// confirmed commit of a key, and a deletion of an absent key writes nothing.
-    private func checkUnconfirmed(_ plan: ImportPlan, _ source: ImportSource) throws {
-        let written = Set(plan.changes.map { Data($0.key) })
-        try plan.unconfirmed.checkNone(globals) { key, pending in
-            written.contains(key)
-                ? change.confirmWithin != nil
-                : prune && pending.isDeletion && PrunePlan.covers(key, source)
-        }
+        return text.bytes
     }
 
     /// The new and the changed keys.
-    static func json(_ changes: [ImportPlan.Change]) -> [(String, JSON)] {
-        [("new", ImportPlan.Change.Kind.new), ("changed", .changed)].map { name, kind in
-            (name, .array(changes.filter { $0.kind == kind }.map { .base64($0.key) }))
-        }
-    }
-
-    /// Prints the keys that change. JSON output lists them with the result instead.
-    static func show(_ changes: [ImportPlan.Change], _ printer: Printer) {
-        guard printer.format != .json else { return }
-        var output = BufferedOutput()
-        for change in changes {
-            let key = printer.cell(Data(change.key))
-            switch change.kind {
-            case .new: output.line(Style.added("+ \(key)", on: 1))
-            case .changed: output.line(Style.changed("~ \(key)", on: 1))
-            case .deleted: output.line(Style.removed("- \(key)", on: 1))
+    static func json(putsOf operations: [KeyOperation]) -> [(String, JSON)] {
+        [("new", true), ("changed", false)].map { name, isNew in
+            let puts: [KeyOperation] = operations.filter {
+                !$0.isDeletion && $0.isCreation == isNew
             }
+            return (name, .array(puts.map { .base64($0.key) }))
         }
-        output.flush()
-    }
-
-    /// - Returns: the changes that were written, or in a dry run would be.
-    private func apply(
-        _ plan: ImportPlan, _ writer: ImportWriter
-    ) async throws -> [ImportPlan.Change] {
-        guard let first = plan.changes.first else { return [] }
-        // A comparison reports a difference of any size.
-        let isAllowed = atomicity.allowsBatches(
-            byDefault: exitCode || plan.changes.allSatisfy { $0.kind == .new })
-        var changeset = Changeset(plan.changes, allowsBatches: isAllowed) {
-            $0.key.count + $0.byteCount
-        }
-        do {
-            let send = dryRun ? writer.rehearse : writer.writeTogether
-            if try await changeset.sendWhole({ try await send($0, plan) }) != nil {
-                return plan.changes
-            }
-        } catch let error as KVClientError {
-            let others: Int = plan.changes.count - 1
-            let more: String = others > 0 ? " and \(others) more in the same transaction" : ""
-            Output.printError("\(String(rawBytes: first.key))\(more): \(error)")
-            return []
-        }
-        return try await dryRun ? checkBatches(plan, writer) : writeBatches(plan, writer)
-    }
-
-    private func checkBatches(
-        _ plan: ImportPlan, _ writer: ImportWriter
-    ) async -> [ImportPlan.Change] {
-        let refusals = await writer.rejections(of: plan)
-        for failure in refusals.compactMap(\.failure) { Output.printError(failure) }
-        let refused = Set(refusals.map(\.change.key))
-        return plan.changes.filter { $0.isDeletion ? refused.isEmpty : !refused.contains($0.key) }
-    }
-
-    private func writeBatches(
-        _ plan: ImportPlan, _ writer: ImportWriter
-    ) async throws -> [ImportPlan.Change] {
-        var written: [ImportPlan.Change] = []
-        var progress = ProgressLine()
-        try await writer.writeBatches(plan) { change, failure in
-            if let failure {
-                progress.interrupt { Output.printError(failure) }
-            } else {
-                written.append(change)
-                progress.show("\(written.count) of \(plan.changes.count) keys written")
-            }
-        }
-        progress.finish()
-        return written
     }
 }

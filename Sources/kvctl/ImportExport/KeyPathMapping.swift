@@ -1,3 +1,5 @@
+import MartletChanges
+
 /// The mapping between keys and file paths.
 ///
 /// A key's segments become directory and file names. Only segments that a file system cannot hold
@@ -117,38 +119,12 @@ enum KeyPathMapping {
     }
 }
 
-/// A prefix argument. `config` means `config/`; a prefix that ends in another separator, such as
-/// `web-`, is used unchanged.
-struct DirectoryPrefix: Equatable {
-    let bytes: [UInt8]
-    /// Whether a trailing slash was added.
-    let hasAddedSlash: Bool
-
-    init(_ text: [UInt8]) {
-        hasAddedSlash = text.last.map(Self.belongsToName) ?? false
-        bytes = hasAddedSlash ? text + [KeyPathMapping.slash] : text
-    }
-
-    /// The prefix without its trailing slash; nil if that is not a valid key.
-    var directoryKey: [UInt8]? {
-        bytes.last == KeyPathMapping.slash && bytes.count > 1 ? Array(bytes.dropLast()) : nil
-    }
-
+extension DirectoryPrefix {
     /// The key for a file; nil if the key would be empty.
     func key(ofPath path: [UInt8]) -> [UInt8]? {
         switch KeyPathMapping.meaning(ofPath: path) {
         case .key(let key): bytes.isEmpty && key.isEmpty ? nil : bytes + key
         case .directory: directoryKey
-        }
-    }
-
-    /// ASCII letters and digits, and all non-ASCII bytes.
-    private static func belongsToName(_ byte: UInt8) -> Bool {
-        switch byte {
-        case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-            UInt8(ascii: "0")...UInt8(ascii: "9"), 0x80...:
-            true
-        default: false
         }
     }
 }

@@ -1,6 +1,7 @@
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletSettings
 
@@ -9,8 +10,6 @@ import MartletSettings
 /// A pattern that was written for full keys or paths protects nothing, so the import would overwrite
 /// or delete the very keys that it names. Any other is harmless, such as `*.md` without such files.
 struct UnmatchedExclusions {
-    private static let pageKeys: Int64 = 5_000
-
     private let destination: [UInt8]
     /// What the patterns are relative to, and what it contains.
     private let source: (name: String, item: String)
@@ -36,9 +35,11 @@ struct UnmatchedExclusions {
     /// Fails for a mistaken pattern, and notes one that matches no stored key either.
     ///
     /// - Parameter sourceKeys: without their prefix.
-    func check(_ unmatched: [PathPattern], sourceKeys: [[UInt8]], _ client: KVClient) async throws {
+    func check(_ unmatched: [PathPattern], sourceKeys: [[UInt8]], _ session: ChangeSession)
+        async throws
+    {
         guard !unmatched.isEmpty else { return }
-        let destinationKeys: [[UInt8]] = try await destinationKeys(client)
+        let destinationKeys: [[UInt8]] = try await destinationKeys(session.store)
         for pattern in unmatched where !destinationKeys.contains(where: pattern.covers) {
             let flag: String = "--exclude \(pattern.argument.shellQuoted)"
             guard !matchesWithRoot(pattern, sourceKeys + destinationKeys) else {
@@ -46,8 +47,8 @@ struct UnmatchedExclusions {
                     "\(flag) matches keys only with their prefix or directory, so nothing was "
                         + "written; write the pattern relative to \(source.name), or remove it")
             }
-            Output.note(
-                "kvctl: note: \(flag) matches no \(source.item); patterns are relative to "
+            session.console.note(
+                "note: \(flag) matches no \(source.item); patterns are relative to "
                     + source.name)
         }
     }
@@ -74,16 +75,14 @@ struct UnmatchedExclusions {
     }
 
     /// Without their prefix. Empty if some are unreadable: only `--prune` needs to read all.
-    private func destinationKeys(_ client: KVClient) async throws(KVClientError) -> [[UInt8]] {
-        var keys: [[UInt8]] = []
-        var scan = RangeScan(client, KeyDirectory.keys(destination, pageKeys: Self.pageKeys))
+    private func destinationKeys(_ store: any KeyStore) async throws(KVClientError) -> [[UInt8]] {
         do throws(KVClientError) {
-            while let page = try await scan.next() {
-                keys += page.map { Array($0.key.dropFirst(destination.count)) }
-            }
+            return try await store.state(of: .prefix(destination), revision: 0, keysOnly: true)
+                .pairs
+                .map { Array($0.key.dropFirst(destination.count)) }
         } catch {
             guard error.kind == .refused(.permissionDenied) else { throw error }
+            return []
         }
-        return keys
     }
 }

@@ -23,7 +23,7 @@ enum ArgumentRewriting {
         "--once", "--overwrite", "--physical", "--prefix",
         "--prev-kv",
         "--print-id-only", "--print-value-only", "--progress-notify", "--prune", "--range", "--raw",
-        "--require-applied", "--require-quorum", "--reset", "--resume", "--revert", "--secret",
+        "--require-applied", "--require-quorum", "--reset", "--revert", "--secret",
         "--show-values",
         "--skip-hash-check", "--skip-unready", "--stop", "--summary", "--wait",
         "--wait-for-majority", "--watch", "--with-password", "--without-users", "--yes", "--zones",

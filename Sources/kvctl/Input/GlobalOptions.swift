@@ -1,9 +1,8 @@
 import ArgumentParser
-import Glibc
 import KVClient
 import MartletClientCommand
 import MartletJSONCoding
-import MartletSettings
+import Synchronization
 
 /// The flags that every command takes.
 struct GlobalOptions: ParsableArguments {
@@ -35,21 +34,18 @@ struct GlobalOptions: ParsableArguments {
     func makeClient(
         endpoints: [Endpoint]? = nil, reason: ReasonOption? = nil
     ) throws(KVClientError) -> KVClient {
-        exportProfile()
-        return try connection.makeClient(
-            endpoints: endpoints, program: "kvctl", reason: reason?.text
+        let client: KVClient = try connection.makeClient(
+            endpoints: endpoints, program: "kvctl", reason: reason?.text,
+            author: ProcessIdentity.author
         ) {
             Output.printError($0)
         }
-    }
-
-    /// Passes `--profile` on to the commands that kvctl runs, so that a job does not lock in one
-    /// cluster and write to another. A pipe has no real path, and can be read only once.
-    private func exportProfile() {
-        guard let name = connection.profile,
-            let value = name.contains("/") ? FileIO.realPath(name.rawBytes) : name.rawBytes
-        else { return }
-        _ = FileIO.withPath(value) { setenv("MARTLET_PROFILE", $0, 1) }
+        if ChildProcess.clusterVariables.withLock({ $0 == nil }) {
+            let variables: [String: String?] = try connection.inheritedVariables(
+                for: client.configuration.profileEndpoints ?? [])
+            ChildProcess.clusterVariables.withLock { $0 = variables }
+        }
+        return client
     }
 
     var writeOut: OutputFormat { OutputFormat(rawValue: output.format.rawValue) ?? .simple }

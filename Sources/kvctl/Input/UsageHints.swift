@@ -42,6 +42,22 @@ enum UsageHints {
                 + "\(next) is the key or the value, put it before --wait")
     }
 
+    /// Without its name, `lock $UNSET -- env job` would run the job under a lock named `env`.
+    static func checkLockName(in arguments: [String]) throws {
+        guard ["lock", "elect"].contains(arguments.first), let end = arguments.firstIndex(of: "--")
+        else { return }
+        _ = try KVCtl.parseAsRoot(Array(arguments[..<end]))
+    }
+
+    /// Whether an argument may be a value or a password, which an error must not repeat.
+    static func mayHaveSecret(_ arguments: [String]) -> Bool {
+        let commands: [[String]] = [["put"], ["user"], ["rollout", "start"], ["rules", "test"]]
+        return commands.contains { arguments.starts(with: $0) }
+            || arguments.contains {
+                ["--password", "--user", "--put"].contains(where: $0.hasPrefix)
+            }
+    }
+
     /// The parser takes any word such as `-Xk3h9` for a request of the help, which exits with 0.
     static func mistakenHelp(in arguments: [String]) -> CommandFailure? {
         let options: [String] = arguments.prefix { $0 != "--" }.filter { $0.hasPrefix("-") }

@@ -1,110 +1,71 @@
 import ArgumentParser
-import FoundationEssentials
 import KVClient
-import MartletClientCommand
+import MartletChanges
+import MartletSettings
 
-/// `kvctl del`.
-struct DeleteCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "del", abstract: "Delete a key or a range of keys.",
-        discussion: """
-            Prints the number of deleted keys; zero is not an error.
-
-              kvctl del KEY
-              kvctl del config/ --prefix
-              kvctl del FIRST END --range
-
-            \(WriteWaitOptions.discussion)
-            """)
-
+/// The arguments of a deletion, as a command and in a transaction.
+struct DeleteArguments: ParsableArguments {
     @OptionGroup var range: RangeArguments
-
-    @Flag(name: .customLong("range"), help: "Delete all keys from KEY up to the end of the range.")
-    var isRange: Bool = false
 
     @OptionGroup var everything: AllKeysOption
 
     @Flag(help: "Print the deleted key-value pairs.")
-    var prevKv = false
+    var prevKv: Bool = false
 
-    @Flag(help: "Count the matching keys without deleting them; --prev-kv lists them.")
-    var dryRun = false
+    func validate() throws { try range.selection(everything) }
 
-    @OptionGroup var change: ChangeOptions
+    func operation() throws(ValidationError) -> KeyOperation {
+        var deletion: KeyOperation = .delete(try range.selection(everything))
+        deletion.returnsPrevious = prevKv
+        return deletion
+    }
+}
 
-    @OptionGroup var waiting: WriteWaitOptions
+/// `kvctl del`.
+struct DeleteCommand: WritingCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "del", abstract: "Delete a key or a range of keys.",
+        discussion: """
+            Prints the number of deleted keys; zero is not an error. On a terminal, it asks before it \
+            deletes more than 10 keys. Secret marks are kept.
+
+              kvctl del KEY
+              kvctl del config/ --prefix
+              kvctl del config/ --prefix --dry-run --prev-kv   # lists the keys
+              kvctl del FIRST END --range
+
+            \(WriteOptions.discussion)
+            """)
+
+    @OptionGroup var deletion: DeleteArguments
+
+    @OptionGroup var consent: ConsentOption
+
+    @OptionGroup var options: WriteOptions
 
     @OptionGroup var globals: GlobalOptions
 
-    func validate() throws {
-        try everything.check(range.key)
-        try waiting.check(isDryRun: dryRun)
-        if isRange, range.rangeEnd?.isEmpty ?? true {
-            throw ValidationError(
-                "--range needs the start and the end of the range; check for an unset variable")
+    func run(in context: WriteContext) async throws {
+        var plan = ChangePlan(literal: [try deletion.operation()])
+        plan.check = checkCommand
+        try await context.carryOut(plan, options.settings(nil, consent), options) { result in
+            var response: Etcd.DeleteRangeResponse = result.response.responses[0]
+                .responseDeleteRange
+            response.header = result.response.header
+            return { $0.delete(response) }
         }
-        if range.rangeEnd != nil, !isRange {
-            throw ValidationError(
-                "del takes one key, so run it once for each. To delete all keys from the first up to "
-                    + "the second, add --range"
-            )
-        }
-    }
-
-    var request: Etcd.DeleteRangeRequest {
-        var request = Etcd.DeleteRangeRequest()
-        request.key = Data(range.range.start)
-        request.rangeEnd = Data(range.range.end)
-        request.prevKv = prevKv
-        return request
-    }
-
-    func run() async throws {
-        let client = try globals.makeClient(reason: change.reason)
-        try await UnconfirmedChanges(in: [range.range], client).checkNone(globals) { $1.isDeletion }
-        if dryRun { return try await show(client) }
-        var wait: WriteWait? = try await WriteWait(
-            for: .deleted(range.range), waiting, waiting.options.begin(), globals)
-        let writer = try await ChangeWriter(client, change)
-        let response = try await writing(check: checkCommand) { () throws(KVClientError) in
-            try await writer.delete(request)
-        }
-        let printer: Printer =
-            response.deleted > 0
-            ? globals.printer.awaitingConfirmation(of: writer) : globals.printer
-        if wait?.printsResult != true { Output.write(printer.delete(response)) }
-        if response.deleted > 0 {
-            writer.printConfirmationHint(globals)
-            await StagedOverrides.warn(in: range.range, client)
-        } else {
-            await range.noteNoMatch(client)
-        }
-        try await wait?.run(printer) { $0.delete(response) }
-    }
-
-    private func show(_ client: KVClient) async throws {
-        var request = Etcd.RangeRequest.keys(range.range)
-        request.countOnly = !prevKv
-        let found = try await client.range(request)
-        var response = Etcd.DeleteRangeResponse()
-        response.header = found.header
-        response.deleted = found.count
-        response.prevKvs = found.kvs
-        Output.write(globals.printer.delete(response))
-        if found.count == 0 { await range.noteNoMatch(client) }
-        Output.note("kvctl: dry run; nothing was deleted")
     }
 
     private var checkCommand: String {
-        let flags =
-            if range.prefix || everything.all {
-                " --prefix"
-            } else if range.fromKey {
+        let range: RangeArguments = deletion.range
+        let flags: String =
+            if range.fromKey {
                 " --from-key"
+            } else if range.prefix || deletion.everything.all {
+                " --prefix"
             } else {
-                ""
+                range.rangeEnd.map { " \($0.shellQuoted) --range" } ?? ""
             }
-        let end = range.rangeEnd.map { " " + $0.shellQuoted } ?? ""
-        return "kvctl get \(range.key.shellQuoted)\(end)\(flags) --count-only"
+        return "kvctl get \(range.key.shellQuoted)\(flags) --count-only"
     }
 }

@@ -4,8 +4,8 @@ import MartletValidation
 
 /// Checks the syntax of an edited value, whichever validation rule applies to it.
 enum DocumentSyntax {
-    /// Describes an empty document, or malformed JSON, YAML or TOML. The key's name or its old value
-    /// shows the format.
+    /// Describes a blank document, or malformed JSON, YAML or TOML. The key's name or its old value shows
+    /// the format. It names only a position, because the document may be secret.
     static func fault(in value: [UInt8], of key: String, replacing old: [UInt8]) -> String? {
         let wasJSON: Bool =
             old.first.map("{[".utf8.contains) == true && fault(in: old, as: .json) == nil
@@ -17,15 +17,21 @@ enum DocumentSyntax {
         // A framework's dialect can allow more, such as comments in appsettings.json.
         let name = String(key.split(separator: "/").last ?? "")
         guard (try? DocumentReader.read(value, as: format, named: name)) == nil else { return nil }
-        return "malformed \(format.rawValue.uppercased()): \(fault)"
+        return "malformed \(format.rawValue.uppercased()), at \(fault.place)"
     }
 
-    private static func fault(in value: [UInt8], as format: DocumentFormat) -> String? {
+    private static func fault(in value: [UInt8], as format: DocumentFormat) -> InvalidValueError? {
         switch format {
         case .json, .yaml:
-            (try? ValidationRule(Array(format.rawValue.utf8)))?.check(value).map { "\($0)" }
-        case .toml: ValidationRule.checkTOML(value).map { "\($0)" }
+            (try? ValidationRule(Array(format.rawValue.utf8)))?.check(value)
+        case .toml: ValidationRule.checkTOML(value)
         case .properties, .env: nil
         }
+    }
+}
+
+extension InvalidValueError {
+    fileprivate var place: String {
+        position.column > 1 ? "\(position)" : "line \(position.line)"
     }
 }

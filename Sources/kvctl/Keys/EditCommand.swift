@@ -2,12 +2,13 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletJSONCoding
 import MartletSettings
 
 /// `kvctl edit`.
-struct EditCommand: AsyncParsableCommand {
+struct EditCommand: WritingCommand {
     static let configuration = CommandConfiguration(
         commandName: "edit", abstract: "Edit a value in a text editor.",
         discussion: """
@@ -16,103 +17,94 @@ struct EditCommand: AsyncParsableCommand {
             created.
 
             Warns about malformed JSON, YAML or TOML. On a terminal, it then offers to edit again, \
-            as it does if the server rejects the value.
+            as it does if the server rejects the value. An empty text is not saved.
+
+            \(WriteOptions.discussion)
             """)
 
     @Argument(help: "The key.")
     var key: String
 
-    @OptionGroup var change: ChangeOptions
+    @OptionGroup var options: WriteOptions
 
     @OptionGroup var globals: GlobalOptions
 
-    func run() async throws {
-        let client = try globals.makeClient(reason: change.reason)
-        let current = try await client.get(key.rawBytes)
+    func run(in context: WriteContext) async throws {
+        let current: Etcd.KeyValue? = try await context.store.range(.keys(.key(key.rawBytes))).kvs
+            .first
         if current == nil {
-            await SlashHint.note(forKey: key.rawBytes, client, directoryAdvice: "see kvctl ls")
+            let hints = SlashHint(context.store)
+            context.session.note(
+                hint: await hints.hint(forKey: key.rawBytes, directoryAdvice: "see kvctl ls"))
         }
-        let old = current.map { [UInt8]($0.value) } ?? []
-        let file = try draftFile()
-        let saved: Saved?
-        do {
-            try FileIO.write(old, to: file)
-            saved = try await edit(file, over: current, client)
-        } catch {
-            // Keep the draft only if the user has changed it.
-            if let draft = try? FileIO.read(file), draft != old {
-                Output.note("kvctl: your text is in \(file)")
-            } else {
-                Self.remove(file)
-            }
-            throw error
-        }
-        guard let (response, writer) = saved else {
-            Self.remove(file)
-            Output.note("kvctl: \(key) is unchanged")
-            globals.writeIfJSON([("unchanged", .bool(true))])
-            return
-        }
-        guard response.succeeded else {
-            throw CommandFailure(
-                "another client changed \(key) while you were editing, so nothing was saved. "
-                    + "Your text is in \(file)")
-        }
-        Self.remove(file)
-        Output.write(globals.printer.awaitingConfirmation(of: writer).done("OK", response.header))
-        writer.printConfirmationHint(globals)
-        await StagedOverrides.warn(of: [Data(key.rawBytes)], client)
+        let old: [UInt8] = current.map { [UInt8]($0.value) } ?? []
+        let file: String = try draftFile()
+        defer { Self.discard(file, unlessChangedFrom: old, context.console) }
+        try FileIO.write(old, to: file)
+        repeat {
+            try await context.console.edit(file)
+        } while try await !save(file, over: current, context)
     }
 
-    private typealias Saved = (response: Etcd.TxnResponse, writer: ChangeWriter)
-
-    /// Opens the editor until the server takes the text or the user gives up. Nil if it is unchanged.
-    private func edit(_ file: String, over current: Etcd.KeyValue?, _ client: KVClient) async throws
-        -> Saved?
+    /// Returns false if the user wants to edit the text again.
+    private func save(_ file: String, over current: Etcd.KeyValue?, _ context: WriteContext)
+        async throws -> Bool
     {
+        let console: any CommandConsole = context.console
         let old: [UInt8] = current.map { [UInt8]($0.value) } ?? []
         let abandoned = CommandFailure("nothing was saved")
-        while true {
-            try await openEditor(file)
-            guard let text = Self.edited(try FileIO.read(file), from: old, isNew: current == nil)
-            else { return nil }
-            if let fault = DocumentSyntax.fault(in: text, of: key, replacing: old) {
-                Output.note("kvctl: warning: \(key) is \(fault)")
-                if Question.isPossible {
-                    if try Question.ask("Edit again?", byDefault: true) { continue }
-                    guard try Question.ask("Save it anyway?", byDefault: false) else {
-                        throw abandoned
-                    }
+        let text: [UInt8]? = Self.edited(try FileIO.read(file), from: old, isNew: current == nil)
+        if text?[...].withoutLineEnd.isEmpty == true {
+            throw CommandFailure.usage(
+                "the text is empty, so nothing was saved. For an empty value, run: "
+                    + console.suggestion("kvctl put \(key.shellQuoted) ''"))
+        }
+        if let text, let fault = DocumentSyntax.fault(in: text, of: key, replacing: old) {
+            console.note("warning: \(key) is \(fault)")
+            if console.canAsk {
+                if try console.ask("Edit again?", byDefault: true) { return false }
+                guard try console.ask("Save it anyway?", byDefault: false) else { throw abandoned }
+            }
+        }
+        var isSaved: Bool = false
+        do {
+            try await context.carryOut(plan(text, over: current), options.settings(), options) {
+                result in
+                isSaved = true
+                if !result.isDryRun { Self.remove(file) }
+                guard text == nil else { return { $0.done("OK", result.response.header) } }
+                console.note("\(key) is unchanged")
+                return {
+                    $0.format == .json ? $0.jsonLine(.object([("unchanged", .bool(true))])) : []
                 }
             }
-            do {
-                return try await save(saveRequest(text, over: current), client)
-            } catch let error as KVClientError {
-                let isAboutValue: Bool =
-                    error.isRequestRejected && error.kind != .refused(.permissionDenied)
-                guard isAboutValue, Question.isPossible else { throw error }
-                Output.printError(error.description)
-                guard try Question.ask("Edit again?", byDefault: true) else { throw abandoned }
-            }
+            return true
+        } catch let error as ChangeError where error.kind == .conflict {
+            throw CommandFailure(
+                "another client changed \(key) while you were editing, so nothing was saved")
+        } catch let error as KVClientError where !isSaved {
+            let isAboutValue: Bool =
+                error.isRequestRejected && error.kind != .refused(.permissionDenied)
+            guard isAboutValue, console.canAsk else { throw error }
+            console.note(error.description)
+            guard try console.ask("Edit again?", byDefault: true) else { throw abandoned }
+            return false
         }
     }
 
-    private func save(_ request: Etcd.TxnRequest, _ client: KVClient) async throws -> Saved {
-        // Start a confirmed commit's deadline now, not when the editor opened.
-        let writer = try await ChangeWriter(client, change)
-        let response: Etcd.TxnResponse = try await writing(check: "kvctl get \(key.shellQuoted)") {
-            () throws(KVClientError) in
-            try await writer.txn(request)
+    /// Writes only if the key is unchanged since the read, and keeps its lease.
+    private func plan(_ text: [UInt8]?, over current: Etcd.KeyValue?) -> ChangePlan {
+        guard let text else {
+            var plan = ChangePlan(computed: [])
+            plan.awaited = { .keys([Data(key.rawBytes): current?.value]) }
+            return plan
         }
-        return (response, writer)
-    }
-
-    /// A transaction that writes only if the key is unchanged since the read, and keeps its lease.
-    func saveRequest(_ text: [UInt8], over current: Etcd.KeyValue?) -> Etcd.TxnRequest {
-        let write = KeyWrite(
-            key: Data(key.rawBytes), value: Data(text), expectedRevision: current?.modRevision ?? 0,
-            keepsLease: current != nil)
-        return KVTransaction([write]).request
+        var put = KeyOperation.put(key.rawBytes, PlannedValue(Data(text)))
+            .expecting(current?.modRevision ?? 0)
+        put.keepsLease = current != nil
+        var plan = ChangePlan(literal: [put])
+        plan.check = "kvctl get \(key.shellQuoted)"
+        return plan
     }
 
     /// The value to save; nil if it is unchanged. Editors append a newline, which is removed if the
@@ -138,24 +130,19 @@ struct EditCommand: AsyncParsableCommand {
         return "\(directory)/\(isPlain ? name : "value")"
     }
 
+    /// Keeps a draft that has the user's work.
+    private static func discard(
+        _ file: String, unlessChangedFrom old: [UInt8], _ console: any CommandConsole
+    ) {
+        guard let draft = try? FileIO.read(file), draft != old, !draft[...].withoutLineEnd.isEmpty
+        else { return remove(file) }
+        console.note("your text is in \(file)")
+    }
+
     private static func remove(_ file: String) {
         let path = file.rawBytes
         _ = FileIO.withPath(path) { unlink($0) }
         let end = path.lastIndex(of: UInt8(ascii: "/")) ?? path.endIndex
         _ = FileIO.withPath(Array(path[..<end])) { rmdir($0) }
-    }
-
-    private func openEditor(_ file: String) async throws {
-        let editor =
-            ["VISUAL", "EDITOR"].lazy.compactMap(EnvironmentDefaults.environment).first {
-                !$0.isEmpty
-            }
-            ?? "vi"
-        let child = try ChildProcess.start(["/bin/sh", "-c", "\(editor) \"$1\"", "sh", file])
-        let status = await child.wait()
-        guard status == 0 else {
-            throw CommandFailure(
-                "\(editor) exited with code \(status), so nothing was saved")
-        }
     }
 }

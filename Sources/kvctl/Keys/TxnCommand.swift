@@ -1,11 +1,11 @@
 import ArgumentParser
-import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletSettings
 
 /// `kvctl txn`.
-struct TxnCommand: AsyncParsableCommand {
+struct TxnCommand: WritingCommand {
     static let configuration = CommandConfiguration(
         commandName: "txn", abstract: "Run an atomic transaction.",
         discussion: """
@@ -23,83 +23,44 @@ struct TxnCommand: AsyncParsableCommand {
 
             A comparison tests a key's ver, create, mod, val or lease with = != > or <. A \
             transaction without comparisons succeeds. Exits with 0 for either branch; the first \
-            output line shows which one ran.
+            output line shows which one ran. Input that is empty, or that could never run, is an error.
+
+            \(WriteOptions.discussion) It also exits with 1 if the branch that ran has no write.
             """)
 
-    /// Each hint costs requests, so only this many comparisons and operations get one.
-    private static let maxHints: Int = 8
-
     @Flag(name: .shortAndLong, help: "Prompt for each section.")
-    var interactive = false
+    var interactive: Bool = false
 
-    @OptionGroup var change: ChangeOptions
+    @OptionGroup var consent: ConsentOption
+
+    @OptionGroup var options: WriteOptions
 
     @OptionGroup var globals: GlobalOptions
 
-    func run() async throws {
-        let request = try readRequest()
-        let client = try globals.makeClient(reason: change.reason)
-        let writer = try await ChangeWriter(client, change)
-        let response = try await writing(check: "kvctl get KEY, for a key that it writes") {
-            () throws(KVClientError) in
-            try await writer.txn(request)
-        }
-        Output.write(globals.printer.awaitingConfirmation(of: writer).txn(response))
-        writer.printConfirmationHint(globals)
-        await printNotes(request, response, client)
-    }
-
-    /// Prints the notes of `get`, `put` and `del` for the operations that ran, and hints for the
-    /// keys of failed comparisons.
-    private func printNotes(
-        _ request: Etcd.TxnRequest, _ response: Etcd.TxnResponse, _ client: KVClient
-    ) async {
-        for compare in response.succeeded ? [] : request.compare.prefix(Self.maxHints) {
-            await SlashHint.note(forKey: [UInt8](compare.key), client)
-        }
-        let operations: [Etcd.RequestOp] = response.succeeded ? request.success : request.failure
-        var written: [Data] = []
-        for (index, (operation, result)) in zip(operations, response.responses).enumerated() {
-            var unmatched: (key: Data, end: Data)?
-            switch operation.request {
-            case .requestPut(let put):
-                written.append(put.key)
-                if index < Self.maxHints {
-                    await SlashHint.note(afterWriting: [UInt8](put.key), client)
-                }
-            case .requestRange(let range):
-                if result.responseRange.count == 0 { unmatched = (range.key, range.rangeEnd) }
-            case .requestDeleteRange(let deletion):
-                if result.responseDeleteRange.deleted == 0 {
-                    unmatched = (deletion.key, deletion.rangeEnd)
-                } else {
-                    written.append(deletion.key)
-                }
-            case .requestTxn, nil: break
+    func run(in context: WriteContext) async throws {
+        var plan: ChangePlan = try readPlan(from: context.console.input)
+        plan.check = "kvctl get KEY, for a key that it writes"
+        try await context.carryOut(plan, options.settings(nil, consent), options) { result in
+            guard options.waiting.wait, try WrittenValues(result.operations).ranges.isEmpty else {
+                return { $0.txn(result.response) }
             }
-            guard index < Self.maxHints, let (key, end) = unmatched else { continue }
-            await SlashHint.note(forRange: Self.range([UInt8](key), [UInt8](end)), client)
+            context.console.write(globals.printer.txn(result.response))
+            throw CommandFailure(
+                "the branch that ran has no write, so there is nothing to wait for")
         }
-        await StagedOverrides.warn(of: written, client)
     }
 
-    private static func range(_ key: [UInt8], _ end: [UInt8]) -> KeyRange {
-        if end.isEmpty { return .key(key) }
-        return end == KeyRange.prefixEnd(key) ? .prefix(key) : .range(key, end)
-    }
-
-    private func readRequest() throws(CommandFailure) -> Etcd.TxnRequest {
+    private func readPlan(from input: Int32) throws(CommandFailure) -> ChangePlan {
         var text = TxnText()
-        var lines = InputLines()
+        var lines = InputLines(input)
+        // Somebody who types the transaction ends it with its third section.
+        let isTyped: Bool = interactive || Output.isTerminal(input)
         if interactive { Output.note(TxnText.Part.compares.prompt) }
-        while let part = text.part {
-            guard let line = try lines.next() else { break }
-            guard !line.contains(0x0d) else {
-                throw .usage("stdin has a carriage return within a line; end lines with LF or CRLF")
+        while text.part != nil || !isTyped, let line = try lines.next() {
+            if try text.take(String(rawBytes: line)), interactive, let next = text.part {
+                Output.note(next.prompt)
             }
-            guard try text.take(String(rawBytes: line)), interactive else { continue }
-            if let next = TxnText.Part(rawValue: part.rawValue + 1) { Output.note(next.prompt) }
         }
-        return text.request
+        return try text.plan()
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletSettings
 
@@ -120,7 +121,7 @@ actor KeyRegistration: ProgramRegistration {
     }
 
     private func watch(_ key: [UInt8]) async {
-        await SlashHint.note(afterWriting: key, client)
+        SlashHint.note(await SlashHint(client).hint(afterWriting: key))
         let updates = client.follow(.key(key)).retryingRejections(backoff: .afterUsualRejection) {
             Output.printError("cannot watch \(Self.name(key)), so a deletion goes unnoticed: \($0)")
         }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletSettings
 import Synchronization

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import MartletChanges
 
 /// The holders and waiters of etcd's locks and elections.
 struct LockQueue {

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import KVClient
+import MartletClientCommand
 import MartletSettings
 
 /// A kvctl process, and the value of its lock's key. It omits the arguments, which may hold secrets.
@@ -12,6 +13,15 @@ struct ProcessIdentity: Codable {
         var host: [CChar] = Array(repeating: 0, count: 256)
         gethostname(&host, host.count - 1)
         return ProcessIdentity(host: String(rawCString: host), pid: getpid())
+    }
+
+    /// `user@host`; nil if a name has characters that an author may not have.
+    static var author: String? {
+        let user: String =
+            ["SUDO_USER", "USER", "LOGNAME"].lazy.compactMap(EnvironmentDefaults.environment).first
+            ?? getpwuid(geteuid()).map { String(rawCString: $0.pointee.pw_name) } ?? "\(geteuid())"
+        let author: String = "\(user)@\(current.host)"
+        return ChangeOrigin.isValid(author: author) ? author : nil
     }
 
     /// Nil for an election's proposal, and for other clients.

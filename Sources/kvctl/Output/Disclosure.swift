@@ -2,6 +2,7 @@ import ArgumentParser
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import MartletChanges
 
 /// Which values a `Printer` may show in a history or a diff. It shows none until a command gives
 /// it one of these, so a new command cannot leak a secret by omission.
@@ -19,26 +20,20 @@ struct Disclosure {
 
     let treatment: @Sendable (_ key: Data) -> Treatment
 
-    static func ofUnmarkedKeys(_ client: KVClient) async throws(KVClientError) -> Disclosure {
-        do throws(KVClientError) {
-            let marks: SecretMarks = try await client.secretMarks()
-            return Disclosure { marks.cover($0) ? .concealed : .shown }
-        } catch {
-            guard error.kind == .refused(.permissionDenied) else { throw error }
+    static func ofUnmarkedKeys(_ store: any KeyStore) async throws(KVClientError) -> Disclosure {
+        guard let marks = try await store.readableMarks() else {
             Output.note(
                 "kvctl: all values count as secret, because this server does not say which are; "
                     + "upgrade it, or get read permission for the prefix martlet/secrets/")
             return Disclosure { _ in .concealed }
         }
+        return Disclosure { marks.cover($0) ? .concealed : .shown }
     }
 
-    /// For keys that are copied from another prefix or a backup, whose marks then apply too.
-    func copying(from source: [UInt8], to destination: [UInt8], backup: SecretMarks) -> Disclosure {
+    /// For the keys of a backup, whose marks apply too.
+    func concealing(_ marks: SecretMarks) -> Disclosure {
         Disclosure { [treatment] key in
-            let own: Treatment = treatment(key)
-            guard own == .shown else { return own }
-            let original: Data = source + key.dropFirst(destination.count)
-            return backup.cover(original) ? .concealed : treatment(original)
+            treatment(key) == .shown && marks.cover(key) ? .concealed : treatment(key)
         }
     }
 }
@@ -49,11 +44,11 @@ struct DisclosureOption: ParsableArguments {
     var showValues: Bool = false
 
     /// - Parameter includesValues: whether the command shows values that are not secret.
-    func disclosure(_ client: KVClient, includesValues: Bool = true) async throws(KVClientError)
+    func disclosure(_ store: any KeyStore, includesValues: Bool = true) async throws(KVClientError)
         -> Disclosure
     {
         if showValues { return .everything }
-        return includesValues ? try await .ofUnmarkedKeys(client) : .keysOnly
+        return includesValues ? try await .ofUnmarkedKeys(store) : .keysOnly
     }
 }
 
@@ -64,9 +59,9 @@ struct PreviewOptions: ParsableArguments {
 
     @OptionGroup var secrets: DisclosureOption
 
-    func disclosure(_ client: KVClient, on descriptor: Int32) async throws(KVClientError)
+    func disclosure(_ store: any KeyStore, on descriptor: Int32) async throws(KVClientError)
         -> Disclosure
     {
-        try await secrets.disclosure(client, includesValues: diff || Output.isTerminal(descriptor))
+        try await secrets.disclosure(store, includesValues: diff || Output.isTerminal(descriptor))
     }
 }

@@ -21,11 +21,6 @@ extension Printer {
         return copy
     }
 
-    /// The printer for the result of a change that may need a confirmation.
-    func awaitingConfirmation(of writer: ChangeWriter) -> Printer {
-        adding(writer.lease.map { [("confirmation_id", .string(LeaseText.hex($0)))] } ?? [])
-    }
-
     /// A line of text, or with `-w json` an object.
     func result(_ text: String, _ members: [(String, JSON)]) -> [UInt8] {
         result(lines: [text], members)

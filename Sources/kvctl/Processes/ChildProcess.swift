@@ -4,6 +4,7 @@ import Glibc
 import MartletClientCommand
 import MartletServiceProcess
 import MartletSettings
+import Synchronization
 
 /// A command that kvctl has started.
 ///
@@ -45,6 +46,9 @@ final class ChildProcess: Sendable {
         case inherited
         case bytes([UInt8])
     }
+
+    /// kvctl's choice of a cluster, which every command inherits.
+    static let clusterVariables: Mutex<[String: String?]?> = Mutex(nil)
 
     let pid: pid_t
     let hasOwnGroup: Bool
@@ -286,7 +290,9 @@ final class ChildProcess: Sendable {
     /// The environment with the changes applied, preserving bytes that are not UTF-8.
     private static func merged(_ changes: [String: String?], relay: NotificationRelay?) -> [[UInt8]]
     {
-        var changes: [String: String?] = changes
+        var changes: [String: String?] = changes.merging(clusterVariables.withLock { $0 ?? [:] }) {
+            own, _ in own
+        }
         if let relay { changes[ServiceManager.socketVariable] = relay.name }
         var variables: [String] = []
         var entry = environ

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import MartletJSONCoding
+import MartletSettings
 
 extension Reader {
     var json: JSON {

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletClientCommand
 
 /// Whether one reader runs the current values of some keys.
@@ -89,7 +90,7 @@ struct ReaderView {
         }
         var reader = Reader(
             name: report.identity.name, app: report.identity.app, labels: report.labels)
-        reader.lacks = scope.filter(difference.keys)
+        reader.lacks = difference.keys.filter(scope.contains)
         let isBehind: Bool = !reader.lacks.allSatisfy(difference.staged.contains)
         let mayBeBehind: Bool = isBehind || difference.doubt != nil
         switch report.activity {
@@ -97,7 +98,8 @@ struct ReaderView {
             return Reader(lost: reader.name, app: reader.app, lease: lease, globals)
         case .rejecting(let reason, let tried):
             let since: [Data] = try await comparison.difference(of: tried, in: range).keys
-            let isCurrent: Bool = scope.filter(since).allSatisfy(difference.staged.contains)
+            let isCurrent: Bool = since.filter(scope.contains).allSatisfy(
+                difference.staged.contains)
             return isCurrent
                 ? reader.being(.rejected, because: reason)
                 : reader.being(.pending, because: "earlier values have failed: \(reason)")

@@ -2,6 +2,7 @@ import EtcdWire
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletChanges
 
 /// Compares the values that readers run with those of one revision. Revisions alone say too little:
 /// a reader reports nothing if a key is written again with its value.

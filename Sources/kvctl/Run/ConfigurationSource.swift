@@ -1,6 +1,7 @@
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletFileAccess
 import MartletRollingCore

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletFileAccess
 import MartletRollingCore

@@ -2,6 +2,7 @@ import ArgumentParser
 import Glibc
 import KVClient
 import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletFileAccess
 import MartletRollingCore

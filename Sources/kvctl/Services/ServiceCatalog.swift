@@ -1,6 +1,7 @@
 import FoundationEssentials
 import KVClient
 import KVDiscovery
+import MartletChanges
 import MartletClientCommand
 import MartletTextDecoding
 

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import KVClient
 import KVDiscovery
+import MartletChanges
 import MartletClientCommand
 
 /// `kvctl service …`.

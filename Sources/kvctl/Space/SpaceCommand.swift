@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVClient
+import MartletChanges
 import MartletSettings
 
 /// `kvctl space`.

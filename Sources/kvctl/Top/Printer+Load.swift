@@ -1,6 +1,7 @@
 import EtcdWire
 import MartletClientCommand
 import MartletJSONCoding
+import MartletSettings
 
 extension Printer {
     private static let loadHeader: [String] = [

@@ -1,3 +1,4 @@
+import MartletChanges
 import MartletSettings
 
 /// Keys that a prefix matches in the middle of a name, as `config/port` matches

@@ -2,6 +2,7 @@ import ArgumentParser
 import EtcdWire
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletConfigDocuments
 import MartletJSONCoding
@@ -43,7 +44,7 @@ struct RulesCommand: AsyncParsableCommand {
         SlashHint.note("did you mean \(String(rawBytes: twin).shellQuoted), which has a rule?")
     }
 
-    struct Set: AsyncParsableCommand {
+    struct Set: WritingCommand {
         static let configuration = CommandConfiguration(
             commandName: "set",
             abstract: "Set the validation rule for a prefix and list existing violations.",
@@ -72,24 +73,26 @@ struct RulesCommand: AsyncParsableCommand {
         @Flag(help: "Apply the rule only to the keys under PREFIX/.")
         var dir: Bool = false
 
-        @Flag(help: "List the violations without setting the rule.")
-        var dryRun = false
+        @Flag(help: "Set a secret mark even if only a similar prefix has keys.")
+        var allowEmpty: Bool = false
 
-        @OptionGroup var reason: ReasonOption
+        @OptionGroup var options: PlanOptions
 
         @OptionGroup var globals: GlobalOptions
 
-        var prefix: String { everything.all ? "" : first }
-        var rule: [String] { everything.all && !first.isEmpty ? [first] + rest : rest }
+        /// With `--all`, the first argument is the rule's, unless it is empty or has only slashes.
+        private var hasPrefix: Bool { !everything.all || first.allSatisfy { $0 == "/" } }
+        var prefix: String { hasPrefix ? first : "" }
+        var rule: [String] { hasPrefix ? rest : [first] + rest }
 
         func validate() throws {
-            try everything.check(prefix)
+            try everything.selection(prefix, exact ? .key : .prefix)
             if rule.isEmpty {
                 throw ValidationError("the rule is missing; give it after the prefix")
             }
         }
 
-        func run() async throws {
+        func run(in context: WriteContext) async throws {
             // The rule collects all unrecognized arguments, so mistyped flags must be rejected
             // here.
             if let unknown = rule.first(where: { $0.hasPrefix("--") }) {
@@ -100,10 +103,7 @@ struct RulesCommand: AsyncParsableCommand {
             var text = rule.joined(separator: " ")
             if [SecretMarks.ruleText, SecretMarks.exactText].contains(text), file == nil {
                 let isExact: Bool = exact || text == SecretMarks.exactText
-                let mark = SecretMarks.Mark(
-                    prefix: try storedPrefix(isExact: isExact), isExact: isExact)
-                return try await mark.store(
-                    isDryRun: dryRun, try globals.makeClient(reason: reason), globals)
+                return try await storeMark(of: try selection(isExact: isExact), context)
             }
             if let file {
                 let bytes: [UInt8] = try FileIO.read(file)
@@ -120,55 +120,66 @@ struct RulesCommand: AsyncParsableCommand {
             }
             var rule = try Self.rule(text.rawBytes)
             if exact { rule.isExact = true }
-            let prefix = try storedPrefix(isExact: rule.isExact)
-            for warning in rule.warnings { Output.note("kvctl: warning: \(warning)") }
-            let client = try globals.makeClient(reason: reason)
-            if rule.isExact, let old = try? await client.get(ReservedKeys.rules + prefix),
+            let keys: Selection = try selection(isExact: rule.isExact)
+            let prefix: [UInt8] = keys.text.rawBytes
+            let key: [UInt8] = ReservedKeys.rules + prefix
+            for warning in rule.warnings { context.console.note("warning: \(warning)") }
+            if rule.isExact, let old = try? await context.store.range(.keys(.key(key))).kvs.first,
                 (try? ValidationRule([UInt8](old.value)))?.isExact == false
             {
-                Output.note(
-                    "kvctl: this replaces the rule for all keys with the prefix "
-                        + String(rawBytes: prefix).shellQuoted)
+                context.console.note(
+                    "this replaces the rule for all keys with the prefix \(prefix.quoted)")
             }
-            if rule.isExact {
-                await SlashHint.note(forKey: prefix, client, directoryAdvice: "use --dir")
-            } else {
-                await SlashHint.note(for: prefix, client)
-            }
-            if !dryRun {
-                _ = try await writing(check: "kvctl rules list") {
-                    [rule] () throws(KVClientError) in
-                    try await client.put(
-                        ReservedKeys.rules + prefix, Array(rule.text.utf8))
-                }
-            }
+            context.session.note(hint: await slip(in: keys, context.store))
+            try await store(rule.text, at: key, for: keys, context)
             // Scan after the put, because the server validates all later writes.
             let result: [(String, JSON)] = [
                 ("prefix", .base64(prefix)), ("rule", .string(rule.text)),
             ]
             do {
-                try await listViolations(of: rule, for: prefix, after: result, client)
-            } catch  where !dryRun {
-                let cause: String = (error as? CommandFailure)?.text ?? "\(error)"
-                Output.note(
-                    "kvctl: warning: the rule is set, but the existing values were not checked: \(cause)"
-                )
+                try await listViolations(of: rule, for: prefix, after: result, context.store)
+            } catch  where !options.dryRun {
+                context.console.note(
+                    "warning: the rule is set, but the existing values were not checked: \(error)")
                 globals.writeIfJSON(result)
             }
-            if globals.writeOut == .simple, !dryRun { Output.write("OK\n") }
+            printOK(context)
+        }
+
+        /// A hint if the keys are missing, but similar ones exist.
+        func slip(in keys: Selection, _ store: any KeyStore) async -> String? {
+            guard case .key(let key) = keys.range else {
+                return await SlashHint(store).hint(forPrefix: keys.text.rawBytes)
+            }
+            return await SlashHint(store).hint(forKey: key, directoryAdvice: "use --dir")
+        }
+
+        func store(_ text: String, at key: [UInt8], for keys: Selection, _ context: WriteContext)
+            async throws
+        {
+            var plan = ChangePlan(literal: [.put(key, PlannedValue(Data(text.utf8)))])
+            plan.governedKeys = keys
+            plan.check = "kvctl rules list"
+            try await context.session.carryOut(plan, options.settings)
+        }
+
+        func printOK(_ context: WriteContext) {
+            if globals.writeOut == .simple, !options.dryRun {
+                context.console.write(Array("OK\n".utf8))
+            }
         }
 
         private func listViolations(
             of rule: ValidationRule, for prefix: [UInt8], after result: [(String, JSON)],
-            _ client: KVClient
+            _ store: any KeyStore
         ) async throws {
             // Only longer names take precedence, and a team may be unable to read the others.
-            var rules: RuleSet = try await StoredRules.read(client, under: prefix)
+            var rules: RuleSet = try await store.rules(under: prefix)
             rules.set(rule, for: prefix)
             var neighbors = NeighborKeys(of: prefix)
             let count = try await RuleViolations.list(
-                in: rule.isExact ? .key(prefix) : .prefix(prefix), rules, client,
-                globals.printer.disclosing(try await .ofUnmarkedKeys(client)),
+                in: rule.isExact ? .key(prefix) : .prefix(prefix), rules, store,
+                globals.printer.disclosing(try await .ofUnmarkedKeys(store)),
                 after: result
             ) { key in
                 if rules.rule(for: key)?.prefix == prefix { neighbors.consider(key) }
@@ -192,14 +203,16 @@ struct RulesCommand: AsyncParsableCommand {
                 .map { $0.drop { $0 == " " || $0 == "\t" } }.joined(separator: "\n")
         }
 
-        private func storedPrefix(isExact: Bool) throws(CommandFailure) -> [UInt8] {
-            if isExact, dir { throw .usage("--exact and --dir are mutually exclusive") }
-            if prefix.isEmpty, isExact || dir {
-                throw .usage(
+        private func selection(isExact: Bool) throws -> Selection {
+            if isExact, dir {
+                throw CommandFailure.usage("--exact and --dir are mutually exclusive")
+            }
+            if everything.all, isExact || dir && prefix.isEmpty {
+                throw CommandFailure.usage(
                     "--exact and --dir need a key or a prefix; omit them with --all")
             }
-            let bytes = prefix.rawBytes
-            return dir && bytes.last != UInt8(ascii: "/") ? bytes + [UInt8(ascii: "/")] : bytes
+            let slash: String = dir && !prefix.hasSuffix("/") ? "/" : ""
+            return try everything.selection(prefix + slash, isExact ? .key : .prefix)
         }
 
         private static func rule(_ text: [UInt8]) throws(CommandFailure) -> ValidationRule {
@@ -220,7 +233,7 @@ struct RulesCommand: AsyncParsableCommand {
         func run() async throws {
             let client: KVClient = try globals.makeClient()
             let rules: [(prefix: [UInt8], text: String)] = try await
-                (StoredRules.read(client).entries.map { ($0.prefix, $0.value.text) }
+                (client.rules().entries.map { ($0.prefix, $0.value.text) }
                 + client.secretMarks().all.map { ($0.prefix, $0.text) }).sorted {
                     $0.prefix.lexicographicallyPrecedes($1.prefix)
                 }
@@ -267,7 +280,7 @@ struct RulesCommand: AsyncParsableCommand {
         func run() async throws {
             let client = try globals.makeClient()
             let disclosure: Disclosure = try await secrets.disclosure(client)
-            let rules = try await StoredRules.read(client)
+            let rules = try await client.rules()
             guard let text = try ValueInput.read(value, file: file) else {
                 await SlashHint.note(for: key.rawBytes, client)
                 let count = try await RuleViolations.list(
@@ -299,7 +312,7 @@ struct RulesCommand: AsyncParsableCommand {
         }
     }
 
-    struct Delete: AsyncParsableCommand {
+    struct Delete: WritingCommand {
         static let configuration = CommandConfiguration(
             commandName: "del",
             abstract: "Delete the validation rule of a prefix, or its secret mark.")
@@ -312,27 +325,26 @@ struct RulesCommand: AsyncParsableCommand {
 
         @OptionGroup var everything: AllKeysOption
 
-        @OptionGroup var reason: ReasonOption
+        @OptionGroup var options: PlanOptions
 
         @OptionGroup var globals: GlobalOptions
 
-        func validate() throws { try everything.check(prefix) }
+        func validate() throws { try everything.selection(prefix, .key) }
 
-        func run() async throws {
-            let client = try globals.makeClient(reason: reason)
-            let ruled: [[UInt8]] = (try? await StoredRules.read(client).entries.map(\.prefix)) ?? []
-            let marked: [[UInt8]] = (try? await client.secretMarks().all.map(\.prefix)) ?? []
+        func run(in context: WriteContext) async throws {
+            let ruled: [[UInt8]] = (try? await context.store.rules().entries.map(\.prefix)) ?? []
+            let marked: [[UInt8]] = (try? await context.store.secretMarks().all.map(\.prefix)) ?? []
             let names: [[UInt8]] = secret ? marked : ruled
             // Accept the escaped form that `rules list` prints for a prefix that cannot be typed.
             let name: [UInt8] =
                 names.first { RulesCommand.shown($0, globals.printer) == prefix } ?? prefix.rawBytes
-            var request = Etcd.DeleteRangeRequest()
-            request.key = Data((secret ? ReservedKeys.secrets : ReservedKeys.rules) + name)
-            let response = try await writing(check: "kvctl rules list") {
-                () throws(KVClientError) in
-                try await client.delete(request)
-            }
-            guard response.deleted > 0 else {
+            var plan = ChangePlan(literal: [
+                .delete(key: (secret ? ReservedKeys.secrets : ReservedKeys.rules) + name)
+            ])
+            plan.removesMark = true
+            plan.check = "kvctl rules list"
+            let result: ChangeResult = try await context.session.carryOut(plan, options.settings)
+            guard !result.writes.isEmpty else {
                 if !secret, marked.contains(name) {
                     throw CommandFailure(
                         "\"\(prefix)\" has no validation rule; to delete its secret mark, add --secret"
@@ -343,7 +355,7 @@ struct RulesCommand: AsyncParsableCommand {
                     "\"\(prefix)\" has no \(secret ? "secret mark" : "rule"); kvctl rules list shows the prefixes that have one"
                 )
             }
-            Output.write(globals.printer.done("OK", response.header))
+            context.printDone(result)
         }
     }
 }

@@ -1,6 +1,7 @@
 import KVClient
 import MartletClientCommand
 import MartletRollingCore
+import MartletSettings
 
 /// The wait until one application's instances run the stored values.
 ///

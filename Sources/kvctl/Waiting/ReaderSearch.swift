@@ -2,12 +2,13 @@ import EtcdWire
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletRollingCore
 
 /// Finds the applications and subscribers that read some written values.
 struct ReaderSearch {
-    let values: WrittenValues
+    var values: WrittenValues
     /// The applications of `--app`; empty for all.
     let named: [ApplicationKeys]
     let client: KVClient
@@ -92,9 +93,8 @@ struct ReaderSearch {
         }
         do throws(KVClientError) {
             try await client.checkPermissions(for: [.get(.prefix(ReservedKeys.rollouts))])
-            if let range = values.unreadRange {
-                try await client.checkPermissions(for: [.get(range)])
-            }
+            // A user who may only write is found by the first keys.
+            try await client.checkPermissions(for: values.ranges.prefix(8).map { .get($0) })
         } catch {
             throw Self.explained(error, remedy: "")
         }

@@ -1,4 +1,5 @@
 import KVClient
+import MartletChanges
 import MartletRollingCore
 
 /// Detects that the change that `rollout status --wait` waits for was reverted because nobody
@@ -63,7 +64,7 @@ struct RevertCheck {
         async throws -> Bool
     {
         for range in ranges {
-            let changes: [KeyChanges.Change]
+            let changes: [KeyChanges.Transition]
             do {
                 changes = try await KeyChanges.read(client, range).changes
             } catch let error as KVClientError where error.kind == .refused(.permissionDenied) {
@@ -95,7 +96,7 @@ struct RevertCheck {
     private func undoesAnotherUser(_ pair: Etcd.KeyValue) async throws -> Bool {
         guard let caller = try client.userName(), caller != "root" else { return false }
         let history = try await KeyChanges.read(client, .key([UInt8](pair.key)))
-        var changes: [KeyChanges.Change] = history.changes.filter {
+        var changes: [KeyChanges.Transition] = history.changes.filter {
             $0.pair.modRevision <= pair.modRevision
         }
         guard let revert = changes.popLast(), let undone = changes.last else { return false }

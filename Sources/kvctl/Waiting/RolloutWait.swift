@@ -1,6 +1,7 @@
 import FoundationEssentials
 import KVClient
 import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletRollingCore
 import MartletSettings
@@ -18,7 +19,7 @@ struct RolloutWait {
     /// The last read.
     private(set) var state: Rollouts.State
     /// The rollout when it was last seen.
-    private(set) var entry: Rollouts.Entry
+    private(set) var entry: StoredRollout
     private(set) var progress: RolloutProgress
     /// The stalled rolling changes that keep pending subscribers from their turns.
     private var stalled: [RollingChange] = []
@@ -49,7 +50,7 @@ struct RolloutWait {
     }
 
     private static func progress(
-        of entry: Rollouts.Entry, _ state: Rollouts.State, _ rollouts: Rollouts
+        of entry: StoredRollout, _ state: Rollouts.State, _ rollouts: Rollouts
     ) async -> RolloutProgress {
         var progress = RolloutProgress(entry, state.reports)
         if !progress.exposed.isEmpty, await rollouts.changesOnlyComments(entry) {
@@ -123,12 +124,12 @@ struct RolloutWait {
     private mutating func refresh() async throws -> RolloutOutcome? {
         state = try await rollouts.state()
         // The salt distinguishes a later rollout of the same prefix.
-        let current: Rollouts.Entry? = state.entries.first {
+        let current: StoredRollout? = state.entries.first {
             $0.rollout.prefix == entry.rollout.prefix && $0.rollout.salt == entry.rollout.salt
         }
         guard let current else {
             guard !entry.rollout.isDraft else { return .aborted }
-            let differences: [Data] = try await rollouts.keysDifferingFromStable(entry.values)
+            let differences: [Data] = try await rollouts.store.keysDifferingFromStable(entry.values)
             return differences.isEmpty ? .promoted : .aborted
         }
         let earlier: RolloutProgress = progress

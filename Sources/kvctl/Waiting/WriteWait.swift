@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletJSONCoding
 import MartletRollingCore
@@ -11,7 +12,7 @@ import MartletSettings
 /// besides, so an `ApplicationWait` awaits them together. The wait also checks that the store still
 /// has the written values, and that no canary rollout hides them.
 struct WriteWait {
-    private let readers: ReaderSearch
+    private var readers: ReaderSearch
     private let loop: WaitLoop
     private let globals: GlobalOptions
     /// An application stays here if its instances leave, because the values may have ended them.
@@ -29,16 +30,20 @@ struct WriteWait {
     private var obstacle: (any Error)?
 
     private var client: KVClient { readers.client }
-    private var values: WrittenValues { readers.values }
+    /// A transaction narrows them to the branch that ran.
+    var values: WrittenValues {
+        get { readers.values }
+        set { readers.values = newValue }
+    }
 
-    /// Call this before the write: it fails if a permission is missing. Nil without `--wait`.
-    init?(
-        for values: @autoclosure () -> WrittenValues, _ options: WriteWaitOptions, _ loop: WaitLoop,
+    /// Call this before the write: it fails if a permission is missing.
+    ///
+    /// - Parameter apps: the only applications to wait for; empty for all readers.
+    init(
+        for values: WrittenValues, of apps: [ApplicationKeys], _ loop: WaitLoop, _ client: KVClient,
         _ globals: GlobalOptions
     ) async throws {
-        guard options.wait else { return nil }
-        readers = ReaderSearch(
-            values: values(), named: options.apps, client: try globals.makeClient())
+        readers = ReaderSearch(values: values, named: apps, client: client)
         self.loop = loop
         self.globals = globals
         waits = try await loop.retrying(readers.checkPermissions)
@@ -169,11 +174,10 @@ struct WriteWait {
 
     /// Fails if some subscribers get a staged value in place of a written one.
     private func checkCanaries() async throws {
-        let rollouts = Rollouts(client)
-        for entry in try await rollouts.entries() where !entry.rollout.isDraft && !entry.isStopped {
-            let written: Set<Data> = Set(values.scope.filter(entry.values.map(Rollouts.stableKey)))
-            let hidden: [Data] = try await rollouts.keysDifferingFromStable(
-                entry.values.filter { written.contains(Rollouts.stableKey($0)) })
+        let scope: KeyScope = values.scope
+        for entry in try await client.rollouts() where !entry.rollout.isDraft && !entry.isStopped {
+            let hidden: [Data] = try await client.keysDifferingFromStable(
+                entry.values.filter { scope.contains(StoredRollout.stableKey($0)) })
             guard !hidden.isEmpty else { continue }
             let prefix: String = String(rawBytes: entry.rollout.prefix).shellQuoted
             throw CommandFailure(

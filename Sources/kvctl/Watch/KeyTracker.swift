@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import MartletChanges
 
 /// Tracks the existing keys, so that a deletion is detected even if its event was compacted.
 struct KeyTracker {

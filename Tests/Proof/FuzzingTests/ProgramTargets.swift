@@ -1,5 +1,6 @@
 import KVClient
 import KVCore
+import MartletChanges
 import MartletClientCommand
 import MartletDurableLog
 import MartletFuzzing
@@ -120,7 +121,7 @@ struct TxnTextTarget: FuzzTarget {
     func seeds() -> [[UInt8]] {
         [
             "mod(\"key\") > \"0\"\n\nput key \"new value\"\n\nget key --prefix\n",
-            "val(\"a\") = \"\\x00\\377\"\nlease(\"b\") != \"1f\"\n\ndel a b\nput c 'd'\n\n\n",
+            "val(\"a\") = \"\\x00\\377\"\nlease(\"b\") != \"1f\"\n\ndel a b --range\nput c 'd'\n\n\n",
             "\nput -- -dash value\nget a --limit=3 --order=DESCEND\n\n\n",
         ].map { Array($0.utf8) }
     }
@@ -142,10 +143,11 @@ struct TxnTextTarget: FuzzTarget {
                 return Behaviour(isAccepted: false, trace)
             }
         }
-        let request = text.request
+        let plan = try? text.plan()
         try Self.check(
             lines: lineCount,
-            elements: request.compare.count + request.success.count + request.failure.count)
+            elements: plan.map { $0.conditions.count + $0.operations.count + $0.alternative.count }
+                ?? 0)
         return Behaviour(isAccepted: lineCount > 0, trace)
     }
 

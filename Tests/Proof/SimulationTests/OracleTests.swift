@@ -184,7 +184,7 @@ struct OracleTests {
         return false
     }
 
-    private func event(_ change: Model.Change) -> Mvccpb_Event {
+    private func event(_ change: Model.Replacement) -> Mvccpb_Event {
         Mvccpb_Event.with {
             $0.type = change.version.isDeletion ? .delete : .put
             $0.kv = change.version.message

@@ -22,7 +22,7 @@ struct AtomicChangeTests {
                     .write(to: URL(fileURLWithPath: harness.path("\(name)/\(number)")))
             }
         }
-        #expect(try harness.kvctl("import", harness.path("a"), "--prefix", "app").code == 0)
+        _ = try harness.script("$KVCTL import $DIR/a --prefix app --no-atomic")
         return harness
     }
 
@@ -54,56 +54,43 @@ struct AtomicChangeTests {
         try harness.script("$KVCTL \(arguments) 2>&1 >/dev/null && echo exit 0 || echo exit $?")
     }
 
+    /// `WriteRuleTests` has the limit on operations. Only a server has one on bytes.
     @Test(
-        "a change within the server's limits is one revision",
+        "a change of too many bytes needs --no-atomic",
         arguments: [
-            Case(keyCount: 125), Case(keyCount: 3, valueBytes: 400_000),
-            Case(limits: ["--max-txn-ops", "500"], keyCount: 300),
+            Case(keyCount: 4, valueBytes: 400_000),
+            // This is so far above the limit that gRPC rejects it.
+            Case(keyCount: 7, valueBytes: 400_000),
         ])
-    func fits(change: Case) async throws {
+    func tooLarge(change: Case) async throws {
         let harness = try await start(change)
         try await eachCommand(harness) { arguments in
             let before: Int64 = try await revision(harness)
-            if !arguments.hasPrefix("rollout") {
-                let rehearsed = try messages("\(arguments) --dry-run --atomic", harness)
-                #expect(rehearsed.hasSuffix("exit 0\n"), "\(rehearsed)")
-                #expect(try await revision(harness) == before, "\(arguments)")
+            for flags in ["", "--dry-run"] {
+                let text = try messages("\(arguments) \(flags)", harness)
+                #expect(
+                    text.hasSuffix("exit 1\n") && text.contains("--max-request-bytes"), "\(text)")
             }
-            let text = try messages(arguments, harness)
-            #expect(text.hasSuffix("exit 0\n") && !text.contains("atomic"), "\(text)")
-            #expect(try await revision(harness) == before + 1, "\(arguments)")
+            #expect(try await revision(harness) == before, "\(arguments)")
+            let text = try messages(arguments + " --no-atomic", harness)
+            #expect(text.hasSuffix("exit 0\n"), "\(text)")
         }
     }
 
-    @Test(
-        "a larger change needs --no-atomic, unless it is the undo of batches",
-        arguments: [
-            (Case(keyCount: 129), "--max-txn-ops"),
-            (Case(limits: ["--max-txn-ops", "40"], keyCount: 100), "--max-txn-ops"),
-            (Case(keyCount: 4, valueBytes: 400_000), "--max-request-bytes"),
-            // This is so far above the limit that gRPC rejects it.
-            (Case(keyCount: 7, valueBytes: 400_000), "--max-request-bytes"),
-        ])
-    func tooLarge(change: Case, limit: String) async throws {
-        let harness = try await start(change)
+    @Test("by default, a change of 2,000 keys is one revision")
+    func fits() async throws {
+        let harness = try await start(Case(keyCount: 2_000))
         try await eachCommand(harness) { arguments in
             let before: Int64 = try await revision(harness)
-            let refused = try messages("\(arguments) --atomic", harness)
-            #expect(refused.hasSuffix("exit 1\n") && refused.contains(limit), "\(refused)")
-            let isUndo: Bool = arguments.hasPrefix("undo")
-            for flags in arguments.hasPrefix("rollout") ? [""] : ["", "--dry-run"] where !isUndo {
-                let text = try messages("\(arguments) \(flags)", harness)
-                #expect(text.hasSuffix("exit 1\n") && text.contains("--no-atomic"), "\(text)")
-            }
-            #expect(try await revision(harness) == before, "\(arguments)")
-            let text = try messages(arguments + (isUndo ? "" : " --no-atomic"), harness)
+            let text = try messages(arguments, harness)
             #expect(text.hasSuffix("exit 0\n"), "\(text)")
+            #expect(try await revision(harness) == before + 1, "\(arguments)")
         }
     }
 
     @Test("an import at exactly the operation limit is atomic, also as a confirmed commit")
     func atTheLimit() async throws {
-        let harness = try await start(Case(keyCount: 128))
+        let harness = try await start(Case(limits: ["--max-txn-ops", "128"], keyCount: 128))
         let before: Int64 = try await revision(harness)
         for flags in ["--dry-run", "--confirm-within 1h"] {
             let text = try messages("import $DIR/b --prefix app --atomic \(flags)", harness)

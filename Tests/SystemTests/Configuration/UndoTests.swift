@@ -8,7 +8,7 @@ struct UndoTests {
     private func start(size: Int = 1) async throws -> KvctlHarness {
         let harness = try await KvctlHarness(size: size)
         try await eventually("cluster version 6") {
-            try harness.kvctl("history", "purge", "nothing").code == 0
+            try harness.kvctl("history", "purge", "nothing", "--allow-empty").code == 0
         }
         return harness
     }
@@ -40,31 +40,9 @@ struct UndoTests {
         #expect(try harness.kvctl("blame", "app/a").output.contains("undo revision 4"))
 
         _ = try await harness.client.put("app/b", "program")
-        let refused = try harness.kvctl("undo")
+        let refused = try harness.kvctl("undo", "--revision", "\(revision + 1)")
         #expect(refused.code == 1 && refused.errors.contains("app/b has changed since"))
         #expect(try value("app/a", harness) == "1")
-    }
-
-    @Test("undo reverts all batches of an import, and a promotion without its rollout")
-    func batchesAndRollouts() async throws {
-        let harness = try await start()
-        let output = try harness.script(
-            """
-            cd "$DIR"; mkdir many new; echo 2 > new/limit
-            for n in $(seq 150); do echo $n > many/$n; done
-            $KVCTL put many/before 1 >/dev/null
-            $KVCTL import many --prefix many/ >/dev/null
-            $KVCTL undo >/dev/null
-            $KVCTL get many/ --prefix --keys-only
-            $KVCTL put app/limit 1 >/dev/null
-            $KVCTL rollout start app --from new --to 100% >/dev/null
-            $KVCTL undo 2>&1 | grep -o 'step of a rollout'
-            $KVCTL rollout promote app --no-require-applied >/dev/null
-            $KVCTL undo >/dev/null
-            $KVCTL get app/limit --print-value-only
-            $KVCTL get martlet/rollouts/ --prefix
-            """)
-        #expect(output == "many/before\n\nstep of a rollout\n1\n")
     }
 
     @Test("a purge reaches every member, needs root and is audited")

@@ -83,6 +83,12 @@ struct WebUIWritingTests {
     func agreement() async throws {
         try expectOK([], try await webCluster(size: 1), script: "webui/agreement.py")
     }
+
+    @Test("the web UI keeps kvctl's rules for writes")
+    func rules() async throws {
+        let cluster = try await webCluster(size: 1, ["--max-txn-ops=64"])
+        try expectOK([], cluster, script: "webui/write_rules.py")
+    }
 }
 
 @Suite("Updates and pending changes in the web UI", .serialized, .needs(.browser, .pythonClients))
@@ -108,14 +114,14 @@ struct WebUIProxyTests {
 
 /// A cluster with the zone and priority that the scripts expect. Cheap password hashes save time.
 /// Tokens outlast a script, which logs its users in at the start and may need one only at the end.
-private func webCluster(size: Int = 3) async throws -> ProcessCluster {
+private func webCluster(size: Int = 3, _ flags: [String] = []) async throws -> ProcessCluster {
     let cluster = try await ProcessCluster.started(
         size: size,
         extraArguments: [
             "--zone=east-1", "--leader-priority=0", "--bcrypt-cost=4", "--auth-token-ttl=86400",
-        ])
+        ] + flags)
     try await eventually("cluster version 6, which a purge needs") {
-        try cluster.control("history", "purge", "nothing").code == 0
+        try cluster.control("history", "purge", "nothing", "--allow-empty").code == 0
     }
     return cluster
 }

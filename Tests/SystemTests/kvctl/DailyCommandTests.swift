@@ -11,8 +11,8 @@ struct DailyCommandTests {
     @Test(
         "the obvious command is safe",
         arguments: [
-            "empty_variables", "failed_pipes", "permanent_keys", "exclusions", "unconfirmed",
-            "drift", "piped_text", "etcdctl_flags",
+            "empty_variables", "permanent_keys", "exclusions", "unconfirmed",
+            "piped_text", "etcdctl_flags",
         ])
     func safeDefaults(name: String) throws {
         try PythonScript.check("commands/safe_defaults.py", [name, PythonScript.programs])

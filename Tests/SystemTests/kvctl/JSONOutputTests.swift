@@ -92,7 +92,7 @@ private final class Walk {
 
     func keys() async throws {
         // This waits for the cluster version, without which no change would be retained.
-        try await json("history purge nothing --no-compact")
+        try await json("history purge nothing --no-compact --allow-empty")
         _ = try harness.script(
             #"mkdir "$DIR/in" "$DIR/new"; printf 1 >"$DIR/in/n"; printf 2 >"$DIR/new/n""#)
         try await each(

@@ -10,7 +10,7 @@ struct KvctlHintTests {
         let harness: KvctlHarness = try await KvctlHarness()
         self.harness = harness
         try await eventually("cluster version 6") {
-            try harness.kvctl("history", "purge", "nothing").code == 0
+            try harness.kvctl("history", "purge", "nothing", "--allow-empty").code == 0
         }
         _ = try harness.script(
             """

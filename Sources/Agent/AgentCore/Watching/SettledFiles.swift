@@ -47,7 +47,7 @@ final class SettledFiles: Sendable {
         case written(FileStamp)
     }
 
-    private struct Change {
+    private struct PendingEdit {
         let begin: ContinuousClock.Instant
         /// When the file will have been unchanged for long enough.
         let end: ContinuousClock.Instant
@@ -58,7 +58,7 @@ final class SettledFiles: Sendable {
     private struct Entry {
         var observed: State
         /// Nil once `observed` is in use.
-        var change: Change?
+        var change: PendingEdit?
         /// Nil until the file has settled once.
         var exists: Bool?
         var file: LocalFile?
@@ -109,7 +109,9 @@ final class SettledFiles: Sendable {
         entries.withLock { $0[input]?.exists == false && $0[input]?.change == nil }
     }
 
-    private func change(of input: LocalInput) -> Change? { entries.withLock { $0[input]?.change } }
+    private func change(of input: LocalInput) -> PendingEdit? {
+        entries.withLock { $0[input]?.change }
+    }
 
     /// A file that is new to this reader, and has long been unchanged, settles at once.
     private func use(_ input: LocalInput, _ body: (inout Entry) -> Void) -> Entry {
@@ -181,12 +183,12 @@ final class SettledFiles: Sendable {
         if case .written(let stamp) = state, renamed.withLock({ $0.contains(stamp) }) {
             // A service may be moving to another definition, whose rename is still to come.
             let end = now() + (input.isDefinition ? times.usual : .zero)
-            entry.change = Change(
+            entry.change = PendingEdit(
                 begin: begin, end: min(known?.change?.end ?? end, end), isWhole: true)
         } else if isNews {
             var remaining: Duration = Self.isEmpty(input, state) ? times.whileEmpty : times.usual
             if known == nil { remaining -= min(Self.age(of: input, state) ?? remaining, remaining) }
-            entry.change = Change(begin: begin, end: now() + remaining, isWhole: false)
+            entry.change = PendingEdit(begin: begin, end: now() + remaining, isWhole: false)
         }
         return entry
     }

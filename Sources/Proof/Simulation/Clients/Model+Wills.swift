@@ -6,7 +6,7 @@ import KVCore
 /// A deliberately simple model of last wills and confirmed commits.
 struct WillModel {
     /// An unconfirmed change, which is reverted when its lease ends.
-    struct Change {
+    struct UnconfirmedWrite {
         /// The version that the change wrote.
         var made: Model.Version
         var before: Model.Version?
@@ -14,7 +14,7 @@ struct WillModel {
         var isOvertaken = false
     }
     struct Will {
-        var changes: [Change] = []
+        var changes: [UnconfirmedWrite] = []
         var transaction: Etcdserverpb_TxnRequest?
         var transactionBytes: UInt64 = 0
     }
@@ -66,7 +66,7 @@ extension Model {
             var will = wills.wills[request.lease] ?? WillModel.Will()
             if revision > before {
                 will.changes += changes(at: revision).map {
-                    WillModel.Change(made: $0.version, before: $0.previous)
+                    WillModel.UnconfirmedWrite(made: $0.version, before: $0.previous)
                 }
             }
             if !will.changes.isEmpty || will.transaction != nil {
@@ -156,7 +156,7 @@ extension Model {
     }
 
     /// Whether the key has not changed since, except through the end of a lease.
-    private func isUntouched(_ change: WillModel.Change) -> Bool {
+    private func isUntouched(_ change: WillModel.UnconfirmedWrite) -> Bool {
         !change.isOvertaken
             && versions(of: change.made.key).allSatisfy {
                 $0.mod <= change.made.mod || leaseEnds.contains($0.mod)

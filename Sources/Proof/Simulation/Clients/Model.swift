@@ -39,7 +39,7 @@ struct Model {
         static let zero = InitialState(revision: 1, key: nil)
     }
     /// A new version of a key, with the version that it replaced.
-    struct Change {
+    struct Replacement {
         var version: Version
         var previous: Version?
     }
@@ -71,11 +71,11 @@ struct Model {
     /// The granted TTL of each lease, in seconds.
     private(set) var leases: [Int64: Int64] = [:]
     /// The changes of each revision after `firstRevision`.
-    private var changes: [[Change]] = []
+    private var changes: [[Replacement]] = []
     private var firstRevision: Int64
     private var keys: [[UInt8]] = []
     private var history: [[UInt8]: [Version]] = [:]
-    private var open: [Change] = []
+    private var open: [Replacement] = []
 
     /// Creates an empty map, or a map with a single key at a later revision.
     init(beginning: InitialState = .zero, quota: UInt64 = .max) {
@@ -124,10 +124,10 @@ struct Model {
     // MARK: - Reading
 
     /// Returns the changes made at a revision.
-    func changes(at revision: Int64) -> [Change] {
+    func changes(at revision: Int64) -> [Replacement] {
         let place = revision - firstRevision - 1
         if place == -1, let key = keys.first(where: { history[$0]?.first?.mod == revision }) {
-            return [Change(version: history[key]![0], previous: nil)]
+            return [Replacement(version: history[key]![0], previous: nil)]
         }
         return place >= 0 && place < changes.count ? changes[Int(place)] : []
     }
@@ -228,7 +228,7 @@ struct Model {
         }
         history[version.key, default: []].append(version)
         storedBytes += version.storedBytes
-        open.append(Change(version: version, previous: previous))
+        open.append(Replacement(version: version, previous: previous))
     }
 
     mutating func finish() {

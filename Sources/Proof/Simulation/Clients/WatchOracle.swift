@@ -66,8 +66,8 @@ struct WatchOracle {
     }
 
     /// Returns the changes in a range of revisions that match the watch.
-    private func expected(_ range: ClosedRange<Int64>, _ model: Model) -> [Model.Change] {
-        var found: [Model.Change] = []
+    private func expected(_ range: ClosedRange<Int64>, _ model: Model) -> [Model.Replacement] {
+        var found: [Model.Replacement] = []
         // The model has no changes beyond the committed revision.
         let last = min(range.upperBound, model.revision)
         guard range.lowerBound <= last else { return [] }
@@ -218,7 +218,7 @@ struct WatchOracle {
     }
 
     private func compare(
-        _ events: [Mvccpb_Event], with expected: [Model.Change], model: Model
+        _ events: [Mvccpb_Event], with expected: [Model.Replacement], model: Model
     ) throws(Violation) {
         for (position, event) in events.enumerated() {
             guard position < expected.count else {

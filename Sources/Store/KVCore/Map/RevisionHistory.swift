@@ -7,7 +7,7 @@ import MartletBounds
 /// there is no array per key.
 struct RevisionHistory {
     /// A change, with the space that compacting it frees.
-    struct Change {
+    struct Slot {
         let version: VersionStorage
         /// Logical bytes that all changes up to this one, since the store was made or restored,
         /// have superseded. Cumulative, so a compaction adjusts the quota without a walk.
@@ -17,7 +17,7 @@ struct RevisionHistory {
     /// A fixed number of consecutive changes.
     private final class Chunk {
         static let capacity = 1024
-        @exclusivity(unchecked) var changes: ContiguousArray<Change> = []
+        @exclusivity(unchecked) var changes: ContiguousArray<Slot> = []
         /// The offsets of a full chunk's changes, sorted by key; empty until it has been searched
         /// often. Only the store's owner uses these two, never a fork.
         var byKey: [UInt16] = []
@@ -43,7 +43,7 @@ struct RevisionHistory {
             chunks.append(Chunk(reserving: chunks.isEmpty ? 16 : Chunk.capacity))
         }
         chunks[chunks.count - 1].changes.append(
-            Change(version: consume version, reclaimedThrough: totalReclaimed))
+            Slot(version: consume version, reclaimedThrough: totalReclaimed))
         end += 1
     }
 
@@ -65,7 +65,7 @@ struct RevisionHistory {
     private var dropped: UInt64 = 0
 
     /// The change with this number, which must be in `start..<end`.
-    subscript(number: Int) -> Change {
+    subscript(number: Int) -> Slot {
         precondition(number >= start && number < end)
         let offset = number - firstChunkNumber
         return chunks[offset / Chunk.capacity].changes[offset % Chunk.capacity]
@@ -142,7 +142,7 @@ struct RevisionHistory {
         let change = self[start]
         dropped = change.reclaimedThrough
         // Clear the slot, because the chunk would otherwise retain up to 1,023 trimmed values.
-        chunks[0].changes[start - firstChunkNumber] = Change(
+        chunks[0].changes[start - firstChunkNumber] = Slot(
             version: trimmedVersion.storage, reclaimedThrough: 0)
         start += 1
         if start - firstChunkNumber == Chunk.capacity {

@@ -166,7 +166,7 @@ struct VersionLoader {
 /// Everything needed for sorting is therefore copied, and the version retained, right after it is
 /// created. Without that, this step takes 30 % of a start with 1 M keys and 1.5 M further changes.
 private final class LoadedChanges {
-    private struct Change {
+    private struct LoadedVersion {
         /// The version, with one retain that this object owns.
         let version: Unmanaged<VersionStorage>
         let revision: Int64
@@ -175,7 +175,7 @@ private final class LoadedChanges {
         var reclaimable: UInt64
     }
 
-    private var changes: ContiguousArray<Change> = []
+    private var changes: ContiguousArray<LoadedVersion> = []
 
     deinit {
         for change in changes { change.version.release() }
@@ -184,7 +184,7 @@ private final class LoadedChanges {
     /// Adds a change. One at the compacted revision has already freed what it superseded.
     func append(_ version: VersionStorage, isCompacted: Bool) {
         changes.append(
-            Change(
+            LoadedVersion(
                 version: .passRetained(version), revision: version.modRevision,
                 subRevision: version.subRevision,
                 reclaimable: isCompacted

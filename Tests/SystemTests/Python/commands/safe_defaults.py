@@ -1,6 +1,5 @@
 """Slips that must write nothing, each beside the command for someone who meant it. Arguments: SCENARIO PROGRAMS."""
 
-import json
 import os
 import re
 import subprocess
@@ -40,40 +39,22 @@ def files(directory, contents):
 
 
 def empty_variables(shell):
-    files("new", {"a": "2"})
-    shell.run("kvctl put a 1; kvctl put b 1; kvctl put c 1; kvctl role add team")
+    """WriteRuleTests has the commands that write keys."""
+    shell.run("kvctl role add team")
     for line, everything in [
         ("role grant-permission team read $UNSET --prefix", "role grant-permission team read --all"),
         ("role revoke-permission team '' --from-key", "role revoke-permission team --all"),
-        ("rules set '' yaml", "rules set --all yaml"), ("rules del ''", "rules del --all"),
-        ("history keep ''", "history keep --all"), ("history keep $UNSET --stop", "history keep --all --stop"),
-        ("rollout start '' --from new --to 10%", "rollout start --all --from new --to 10% && kvctl rollout abort ''"),
-        ("import new --prefix ''", "import new --all"), ("del --prefix ''", "del --all"),
-        ("rollback '' --to 4", "rollback --all --to 4"),
+        ("role grant-permission team read /$UNSET --prefix", "role grant-permission team read / --prefix --all"),
     ]:
         shell.refuses(f"kvctl {line}", 2, " --all")
         before = shell.state()
         shell.run(f"kvctl {everything}")
         assert shell.state() != before, everything
     for line, advice in [
-        ("del a --all", "omit it"), ("undo ''", "omit it"), ("lock '' -- true", "name is empty"),
-        ("del a c", "add --range"), ("del a '' --range", "unset variable"), ("del '' c --range", "unset"),
-        ("txn <<<$'\\ndel a c'", "--range"), ("txn <<<$'\\ndel a --dry-run'", "no dry run"),
-        ("txn <<<$'\\nput a 2 --ttl 1m'", "--lease"), ("txn <<<$'\\ndel a --confirm-within 1m'", "kvctl txn"),
-        ("user add deploy:$UNSET", "--no-password"), ("user add deploy --new-user-password ''", "--no-password"),
+        ("lock '' -- true", "name is empty"), ("user add deploy:$UNSET", "--no-password"),
+        ("user add deploy --new-user-password ''", "--no-password"), ("put k --file <(false)", '""'),
     ]:
         shell.refuses(f"kvctl {line}", 2, advice)
-    assert shell.run("kvctl del a c --range") == "2\n" and shell.run("kvctl get --prefix") == "c\n1\n"
-
-
-def failed_pipes(shell):
-    shell.run("kvctl put k old; : >empty")
-    for line in "put k -", "put k", "put k --file /dev/stdin", "put k --file <(false)", "rollout start k - --to 10%":
-        shell.refuses(f"kvctl get typo --raw | kvctl {line}", 2, '""')
-    for line in "put k --wait 1m", "put --wait 30 k", "put k new --wait=1m", "import . --prefix k/ --wait 1m":
-        shell.refuses(f"echo new | kvctl {line}", 2, "--wait --timeout")
-    for line, value in ("k ''", ""), ("k 1m", "1m"), ("k --file empty", ""), ("k --file <(printf new)", "new"):
-        assert shell.run(f"kvctl put {line} && kvctl get k --raw") == "OK\n" + value
 
 
 def permanent_keys(shell):
@@ -118,30 +99,7 @@ def unconfirmed(shell):
     def confirmation(line):
         return re.search(r"kvctl confirm \w+", shell.run(f"kvctl {line} --confirm-within 1h"))[0]
 
-    # The server's list of pending changes names only the first 20 keys of each.
-    old, new = ({f"k{number:02}": value for number in range(30)} for value in ("old", "new"))
-    files("old", old)
-    files("new", new)
-    shell.run("kvctl import old --prefix c/")
-    trial = confirmation("import new --prefix c/")
-    shell.refuses("kvctl import new --prefix c/ --confirm-within 1h", 1, trial)
-    assert "30 changed" in shell.run("kvctl import new --prefix c/")
-    assert "30 unchanged" in shell.run("kvctl import new --prefix c/")
-    shell.run(f"{trial} --revert")
-    assert shell.read("c/") == new
-
-    shell.run("kvctl put c/extra 1")
-    created = json.loads(shell.run("kvctl get c/extra -w json"))["header"]["revision"]
-    trial = confirmation("del c/extra")
-    for line in [
-        "del c/extra", "del c/ --prefix", "import new --prefix c/ --prune", f"rollback c/ --to {created - 1}",
-        f"undo --revision {created}",
-    ]:
-        shell.refuses(f"kvctl {line}", 1, trial)
-    shell.run("kvctl import new --prefix c/ --prune --exclude extra && kvctl del c/k00")
-    shell.run(f"{trial} && kvctl import new --prefix c/ --prune")
-    assert shell.read("c/") == new
-
+    shell.run("kvctl put c/k00 old")
     # A user who may read only a part of the pending change sees that part, and no other key.
     files("both", {"c/k00": "7", "other/secret": "7"})
     files("own", {"k00": "7"})
@@ -153,14 +111,6 @@ def unconfirmed(shell):
     assert "1 changed" in shell.run("kvctl --user team:x import own --prefix c/")
     shell.run(f"{trial} --revert --user root:x && kvctl auth disable --user root:x")
     assert shell.read("c/")["k00"] == "7" and not shell.read("other/")
-
-
-def drift(shell):
-    for directory in "old", "new":
-        files(directory, {f"k{number}": directory for number in range(200)})
-    shell.run("kvctl import old --prefix c/")
-    shell.refuses("kvctl import new --prefix c/ --dry-run", 1, "--no-atomic")
-    shell.refuses("kvctl import new --prefix c/ --dry-run --exit-code", 5, "200 changed")
 
 
 def piped_text(shell):
@@ -186,5 +136,4 @@ def etcdctl_flags(shell):
 
 
 if __name__ == "__main__":
-    run_scenario(empty_variables, failed_pipes, permanent_keys, exclusions, unconfirmed, drift, piped_text,
-                 etcdctl_flags, kind=Shell)
+    run_scenario(empty_variables, permanent_keys, exclusions, unconfirmed, piped_text, etcdctl_flags, kind=Shell)

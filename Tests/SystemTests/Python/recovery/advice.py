@@ -17,9 +17,9 @@ from harness.interruption import InterruptingRelay
 from harness.martlet import KVCTL_TIMEOUTS, Martlet
 from harness.processes import wait_for
 
-SOURCES = Path(__file__).resolve().parents[4] / "Sources/kvctl"
+SOURCES = [Path(__file__).resolve().parents[4] / "Sources" / name for name in ("kvctl", "Client/Changes")]
 # A writing command with an argument that the program fills in.
-ADVICE = re.compile(r'\.advice\(|suggestion\("resume"|kvctl (undo|rollback|put|del|confirm|compaction|lease revoke'
+ADVICE = re.compile(r'\.command\(\s*revision|suggestion\("resume"|kvctl (undo|rollback|put|del|confirm|compaction|lease revoke'
                     r'|rollout (abort|promote|widen|retry)) (--\w+ )?\\\(')
 # Each is too large for one transaction.
 OLD, NEW = ({f"k{number}": value for number in range(66)} for value in ("old", "new"))
@@ -38,6 +38,8 @@ class Row:
     intended: dict
     # The rollouts and unconfirmed changes that remain.
     remaining: int = 0
+    # The text before the advice, if the message has a choice of commands.
+    lead: str = ""
 
 
 def kvctl(line, check=False):
@@ -97,7 +99,7 @@ def check(row, prefix):
     store.write(prefix, OLD)
     for step in row.steps:
         output = step(prefix) if callable(step) else kvctl(step.format(p=prefix, name=prefix[:-1]))
-    commands = list(dict.fromkeys(re.findall(f"kvctl ({row.advice})", output)))
+    commands = list(dict.fromkeys(re.findall(f"{row.lead}kvctl ({row.advice})", output)))
     assert commands, (row, output)
     kvctl(f"put {prefix}colleague kept", check=True)
     store.write("", {f"{prefix}program": "kept", f"elsewhere/{prefix}key": "kept"})
@@ -113,7 +115,8 @@ def check(row, prefix):
     kvctl(f"rollout abort {prefix}")
 
 
-UNDO, CONFIRM, ABORT = r"undo --revision \d+ [\w./-]+", "confirm [0-9a-f]{8,}", r"rollout abort p\d+/"
+UNDO = r"undo --revision \d+ [\w./-]+(?: --no-atomic)?"
+CONFIRM, ABORT = "confirm [0-9a-f]{8,}", r"rollout abort p\d+/"
 START, LATER = "rollout start {p} --from new --to 100%", "put {p}k1 new --confirm-within 1h"
 WAIT = f"rollout status --wait --timeout {HANG_SECONDS}s "
 STOPPED, STATUS = WAIT + "--app {name}", "rollout status --app {name}"
@@ -122,9 +125,7 @@ ROTATED = OLD | PROFILES | {"application-prod.yml": "v: rotated"}
 K1 = OLD | {"k1": "new"}
 WITHOUT_K1 = {name: value for name, value in OLD.items() if name != "k1"}
 IMPORT, PROMOTE = "import new --prefix {p} --no-atomic", "rollout promote {p} --no-atomic --no-require-applied"
-HALF_UNDONE = [IMPORT, interrupted("undo {p}")]
-HALF = OLD | {"k8": "new", "k9": "new"}
-FOLLOWED = [*HALF_UNDONE, "put {p}later 1", "undo {p}"]
+HALF_UNDONE = [IMPORT, interrupted("undo {p} --no-atomic")]
 TABLE = {
     "applications": [
         Row("FailedChange", [instance, ROTATE, CRASH, STOPPED], UNDO, ROTATED),
@@ -139,30 +140,27 @@ TABLE = {
     ],
     "rollouts": [
         Row("FailedChange", [canary, START, WAIT + "{p}"], ABORT, OLD),
-        Row("Rollouts", [canary, START, WAIT + "{p}", "rollout promote {p}"], r"rollout widen \S+ --to \d+%", OLD, 1),
-        Row("Rollouts", [START, START], ABORT, OLD),
-        Row("RolloutCommand", ["rollout start {p} --from one --to 100%", "rollout promote {p}"],
+        Row("StoredRollout", [canary, START, WAIT + "{p}", "rollout promote {p}"], r"rollout widen \S+ --to \d+%", OLD, 1),
+        Row("StoredRollout", [START, START], ABORT, OLD),
+        Row("RolloutPromoteCommand", ["rollout start {p} --from one --to 100%", "rollout promote {p}"],
             r"rollout promote \S+ --no-require-applied", K1),
-        Row("Rollouts", [START, "rollout widen {p} --to 1%"], ABORT, OLD),
-        Row("Rollouts", [draft, "rollout promote {p}"], ABORT, OLD),
-        Row("UndoCommand+Latest", ["put {p}k1 new", START, "undo {p}"], ABORT, K1),
-        Row("UndoCommand+Latest", ["put {p}k1 new", START, "undo {p}"], UNDO, OLD, 1),
+        Row("StoredRollout", [START, "rollout widen {p} --to 1%"], ABORT, OLD),
+        Row("StoredRollout", [draft, "rollout promote {p}"], ABORT, OLD),
+        Row("UndoChoice", ["put {p}k1 new", START, "undo {p}"], ABORT, K1),
+        Row("UndoChoice", ["put {p}k1 new", START, "undo {p}"], UNDO, OLD, 1),
         Row("WriteWait", [START, "put {p}k2 other --wait"], ABORT, OLD | {"k2": "other"}),
-        Row("StagedOverrides", [START, "put {p}k1 new"], ABORT, K1),
-        Row("Rollouts+Promotion", [START, "put {p}k1 other", "rollout promote {p}"], ABORT, OLD | {"k1": "other"}),
-        Row("UnconfirmedChanges", [START, LATER, "rollout promote {p}"], CONFIRM + " --revert", OLD, 1),
+        Row("ChangeSession+Effects", [START, "put {p}k1 new"], ABORT, K1),
+        Row("Promotion", [START, "put {p}k1 other", "rollout promote {p}"], ABORT, OLD | {"k1": "other"}),
         Row("RolloutCommand", [START, interrupted(PROMOTE), "rollout abort {p}"], UNDO, OLD),
     ],
     "keys": [
-        Row("ChangeOptions", [LATER], CONFIRM, K1),
+        Row("WritingCommand", [LATER], CONFIRM, K1),
         Row("UnconfirmedChanges", ["del {p}k1 --confirm-within 1h", "del {p}k1"], CONFIRM + " --revert", OLD),
-        Row("the server", [LATER, LATER], CONFIRM + " --revert", OLD),
-        Row("PutCommand", ["put {p}k1 new --ttl 1h"], r"del p\d+/k1", WITHOUT_K1),
-        Row("UndoCommand+Latest", FOLLOWED, r"undo \S+ --resume", OLD | {"later": "1"}),
-        Row("UndoCommand+Latest", FOLLOWED, UNDO, HALF),
-        Row("UndoCommand+Latest", FOLLOWED, "lease revoke [0-9a-f]+", HALF | {"later": "1"}),
-        Row("UndoCommand", [*HALF_UNDONE, "undo {p}k1"], UNDO, HALF | {"k1": "new"}),
-        Row("UndoCommand", [IMPORT, "undo {p}k1"], UNDO, OLD),
+        Row("UnconfirmedChanges", [LATER, LATER], CONFIRM + " --revert", OLD),
+        Row("ChangeSession+Selections", ["put {p}k1 new --ttl 1h"], r"del p\d+/k1", WITHOUT_K1),
+        Row("UndoChoice", [*HALF_UNDONE, "undo {p}"], UNDO, OLD, lead="finish that undo: "),
+        Row("UndoChoice", [*HALF_UNDONE, "undo {p}"], UNDO, NEW, lead="has reverted: "),
+        Row("Undo", [IMPORT, "undo {p}k1"], UNDO, OLD),
         Row("ImportCommand", [IMPORT], UNDO, OLD),
         Row("PurgeCommand", ["put {p}k1 new", "history purge {p}k1 --no-compact"], r"compaction \d+", K1),
         Row("ServiceCommand", [registration, "service drain {name} one"], r"service resume \w+ one", OLD),
@@ -174,7 +172,7 @@ TABLE = {
 }
 FLAGS = {"space": ["--quota-backend-bytes=1000000", "--auto-compaction-retention=0"]}
 
-printing = {file.stem for file in SOURCES.rglob("*.swift")
+printing = {file.stem for directory in SOURCES for file in directory.rglob("*.swift")
             if file.parent.name != "Doctor" and ADVICE.search(file.read_text())}
 missing = printing - {row.source for rows in TABLE.values() for row in rows}
 assert printing and not missing, f"add a row for the advice in {missing}"

@@ -39,14 +39,14 @@ def startup_check(martlet, name):
 
 def truncated_record(programs):
     with Martlet(programs) as martlet:
-        martlet.start_store("--max-txn-ops=10000")
+        martlet.start_store()
         store, values = Gateway(martlet.members["store"]), dict.fromkeys("abcd", "v")
         martlet.kvctl("put", "unrelated", "typo")
         for prefix in "/all/", "/half/", "/none/":
             store.write(prefix, values)
         before = store.write("/cache/", dict.fromkeys(map(str, range(99_994)), "v"), at_once=10_000)
         # On a slow machine, the deletion outlasts the server's request timeout.
-        assert wait_for(lambda: martlet.kvctl("del", "--prefix", "/", check=False).returncode == 0)
+        assert wait_for(lambda: martlet.kvctl("del", "--prefix", "/", "--all", check=False).returncode == 0)
         martlet.kvctl("snapshot", "save", "backup")
         assert store.call("memory/changes", limit=1)["truncated_revisions"] == [str(int(before) + 1)]
         for prefix in "/half/", "/none/":

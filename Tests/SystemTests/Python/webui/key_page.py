@@ -681,7 +681,7 @@ def hides_marked_keys(page: Page) -> None:
     page.open("#/compare?from=/marked/a/&to=/marked/b/")
     page.shows(".differences", "plain")
     assert is_hidden() and "other" not in page.text(".differences")
-    page.shows(".differences", "needs a secret mark first")
+    page.shows(".differences", "secret; edit it on its page")
     page.open("#/live?in=/marked/")
     page.shows("main", "Watching")
     put("/marked/a/url", "planted-4")

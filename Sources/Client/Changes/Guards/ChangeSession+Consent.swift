@@ -1,0 +1,47 @@
+import KVClient
+import MartletSettings
+
+/// A write that nobody has named key by key needs consent: an answer at the terminal, or `--yes`. A job
+/// has no terminal, and consents by naming the keys or the revision.
+extension ChangeSession {
+    /// Up to this many deletions are ordinary.
+    static let ordinaryDeletions: Int = 10
+
+    /// Nil unless somebody is to be asked.
+    func question(about plan: ChangePlan, _ settings: WriteSettings) async throws -> String? {
+        guard console.canAsk, !settings.hasConsent, !settings.isDryRun, !plan.allOperations.isEmpty
+        else { return nil }
+        if let question = plan.question { return "\(question) (\(plan.operations.summary))?" }
+        let count: Int = try await unnamedDeletions(in: plan)
+        return count > Self.ordinaryDeletions ? "Delete \(Words.count(count, "key"))?" : nil
+    }
+
+    func obtainConsent(to plan: ChangePlan, asking question: String?, _ settings: WriteSettings)
+        throws
+    {
+        if let question {
+            guard try console.ask(question, byDefault: false) else {
+                throw ChangeError(.noConsent, "nothing was changed")
+            }
+        } else if let refusal = plan.refusalWithoutConsent, !settings.hasConsent, !settings.isDryRun
+        {
+            throw refusal
+        }
+    }
+
+    /// A user who may not read the keys cannot count them, and is not asked.
+    private func unnamedDeletions(in plan: ChangePlan) async throws -> Int {
+        guard plan.isLiteral else { return plan.operations.count(where: \.isDeletion) }
+        var count: Int = 0
+        for range in plan.allOperations.flatMap(\.deletedRanges) where !range.end.isEmpty {
+            var request: Etcd.RangeRequest = .keys(range)
+            request.countOnly = true
+            do throws(KVClientError) {
+                count += Int(try await store.range(request).count)
+            } catch {
+                guard error.kind == .refused(.permissionDenied) else { throw error }
+            }
+        }
+        return count
+    }
+}

@@ -1,0 +1,119 @@
+import Foundation
+import KVClient
+import MartletClientCommand
+import Testing
+
+@Suite("The choice of a cluster")
+struct ClusterChoiceTests {
+    struct Case: Sendable, CustomTestStringConvertible {
+        let variables: String
+        let flags: String
+        let host: String
+        /// The password that is sent.
+        let password: String?
+
+        init(_ variables: String, _ flags: String, _ host: String, _ password: String?) {
+            self.variables = variables
+            self.flags = flags
+            self.host = host
+            self.password = password
+        }
+
+        var testDescription: String { "\(variables) kvctl \(flags)" }
+    }
+
+    private static let profiles = [
+        "prod": "endpoints: https://prod:1\ncacert: ca.pem\nuser: a\npassword: saved",
+        "test": "endpoints: http://test:1", "login": "user: a\npassword: saved",
+    ]
+    private static let job = "MARTLET_ENDPOINTS=https://prod:1 MARTLET_USER=a MARTLET_PASSWORD=set"
+
+    private static let cases = [
+        Case(job, "", "prod", "set"),
+        Case(job, "--endpoints https://prod:1", "prod", "set"),
+        Case(job, "--endpoints http://prod:1", "prod", nil),
+        Case(job, "--endpoints http://test:1", "test", nil),
+        Case(job, "--endpoints https://test:1", "test", nil),
+        Case(job + " MARTLET_CACERT=DIR/ca.pem", "--endpoints https://new:1", "new", "set"),
+        Case(
+            job + " MARTLET_CACERT=DIR/ca.pem",
+            "--endpoints https://new:1 --insecure-skip-tls-verify", "new", nil),
+        Case(job, "--profile test", "test", nil),
+        Case(job, "--profile prod", "prod", "set"),
+        Case("ETCDCTL_ENDPOINTS=prod:1 ETCDCTL_USER=a:set", "--endpoints test:1", "test", nil),
+        Case("MARTLET_USER=a:set", "--endpoints test:1", "test", "set"),
+        Case("MARTLET_ENDPOINTS=local:1", "--profile prod", "prod", "saved"),
+        Case("MARTLET_PROFILE=prod", "--endpoints http://test:1", "test", nil),
+        Case("MARTLET_PROFILE=prod", "--endpoints https://new:1", "new", "saved"),
+        Case("MARTLET_PROFILE=test", "--endpoints other:1", "other", nil),
+        Case("MARTLET_PROFILE=login MARTLET_ENDPOINTS=prod:1", "--endpoints test:1", "test", nil),
+        Case("", "--profile login --endpoints test:1", "test", "saved"),
+    ]
+
+    private func withProfiles(_ variables: String, _ body: ([String: String]) throws -> Void) throws
+    {
+        let home = FileManager.default.temporaryDirectory.appendingPathComponent("choice-\(UUID())")
+        let directory = home.path + "/martlet"
+        try FileManager.default.createDirectory(
+            atPath: directory, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(at: home) }
+        for (name, text) in Self.profiles.map({ ($0 + ".conf", $1) }) + [("ca.pem", "")] {
+            try FileIO.write(Array(text.utf8), to: "\(directory)/\(name)")
+            #expect(chmod("\(directory)/\(name)", 0o600) == 0)
+        }
+        var environment = ["XDG_CONFIG_HOME": home.path]
+        for pair in variables.replacing("DIR", with: directory).split(separator: " ") {
+            let parts = pair.split(separator: "=")
+            environment[String(parts[0])] = String(parts[1])
+        }
+        try body(environment)
+    }
+
+    private func choose(_ flags: String, _ environment: [String: String]) throws
+        -> (hosts: [String], password: String?, inherited: [String: String])
+    {
+        let options = try ConnectionOptions.parse(flags.split(separator: " ").map(String.init))
+        let defaults = try options.environmentDefaults { environment[$0] }
+        let endpoints = try options.endpointList(defaults)
+        var inherited = environment
+        for (name, value) in try options.inheritedVariables(
+            for: endpoints, environment: { environment[$0] })
+        {
+            inherited[name] = value
+        }
+        return (endpoints.map(\.host), try options.user(defaults)?.password, inherited)
+    }
+
+    @Test(
+        "a password goes only where it belongs, and a command inherits the choice", arguments: cases
+    )
+    func inheritance(example: Case) throws {
+        try withProfiles(example.variables) { environment in
+            let parent = try choose(example.flags, environment)
+            #expect(parent.hosts == [example.host] && parent.password == example.password)
+            let child = try choose("", parent.inherited)
+            #expect(child.hosts == parent.hosts && child.password == parent.password)
+            #expect(child.inherited == parent.inherited)
+            #expect(try choose("--endpoints own:1", parent.inherited).hosts == ["own"])
+        }
+    }
+
+    @Test("a login from flags is not inherited, and does not hide another cluster's")
+    func flagLogin() throws {
+        try withProfiles(Self.job) { environment in
+            let parent = try choose("--endpoints http://test:1 --user b:typed", environment)
+            #expect(parent.password == "typed" && !parent.inherited.values.contains("typed"))
+            #expect(try choose("", parent.inherited).password == nil)
+        }
+    }
+
+    @Test("a job that names another profile does not stay in the inherited cluster unawares")
+    func ownProfile() throws {
+        try withProfiles("MARTLET_PROFILE=test") { environment in
+            var inherited = try choose("--endpoints other:1", environment).inherited
+            #expect(try choose("--profile prod", inherited).hosts == ["prod"])
+            inherited["MARTLET_PROFILE"] = "prod"
+            #expect(throws: KVClientError.self) { try choose("", inherited) }
+        }
+    }
+}
