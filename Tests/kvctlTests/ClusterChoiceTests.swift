@@ -41,6 +41,13 @@ struct ClusterChoiceTests {
         Case(job, "--profile test", "test", nil),
         Case(job, "--profile prod", "prod", "set"),
         Case("ETCDCTL_ENDPOINTS=prod:1 ETCDCTL_USER=a:set", "--endpoints test:1", "test", nil),
+        Case(
+            "MARTLET_ENDPOINTS=test:1 ETCDCTL_ENDPOINTS=prod:1 ETCDCTL_USER=a:set",
+            "--endpoints test:1", "test", nil),
+        Case(
+            "MARTLET_ENDPOINTS=a:1,b:1 ETCDCTL_ENDPOINTS=a:1 ETCDCTL_USER=a:set", "--endpoints b:1",
+            "b", "set"),
+        Case("MARTLET_ENDPOINTS=prod:1 ETCDCTL_USER=a:set", "--endpoints prod:1", "prod", "set"),
         Case("MARTLET_USER=a:set", "--endpoints test:1", "test", "set"),
         Case("MARTLET_ENDPOINTS=local:1", "--profile prod", "prod", "saved"),
         Case("MARTLET_PROFILE=prod", "--endpoints http://test:1", "test", nil),

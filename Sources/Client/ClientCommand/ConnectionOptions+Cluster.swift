@@ -51,7 +51,10 @@ extension ConnectionOptions {
         let tls: KVClientTLS = try tls(defaults)
         let given: [Endpoint] = try endpointList(defaults)
         func beside(_ flag: String) -> EnvironmentDefaults.Setting? {
-            password.isInProfile ? defaults.profile?[flag] : defaults[flag]
+            guard !password.isInProfile else { return defaults.profile?[flag] }
+            let family: Substring = password.source.prefix { $0 != "_" }
+            return defaults.variables(setting: flag).first { $0.source.hasPrefix(family) }
+                ?? defaults[flag]
         }
         let ownCA: String? = beside("cacert")?.text
         var own: [Endpoint] = []
@@ -59,6 +62,11 @@ extension ConnectionOptions {
             return nil
         } else if let listed = beside("endpoints") {
             own = try Self.list(listed.text, from: listed.source)
+            // Both families of variables may list members of one cluster.
+            for other in defaults.variables(setting: "endpoints")
+            where try Self.overlap(listed, other) && !password.isInProfile {
+                own += try Self.list(other.text, from: other.source)
+            }
         } else if ownCA == nil {
             // A profile with only a login belongs to the endpoints that are set beside it.
             own = profile == nil ? try Self.defaultList(defaults) : given

@@ -101,12 +101,10 @@ struct RoleCommand: AsyncParsableCommand {
 
         @OptionGroup var globals: GlobalOptions
 
-        func validate() throws { try keys.selection(everything) }
-
         /// Returns the keys to grant.
         func check(_ session: ChangeSession) async throws -> KeyRange {
             let range: KeyRange = try keys.selection(everything).range
-            try await session.checkIsOneDirectory(range)
+            try await session.checkIsOneDirectory(range, reach: .future)
             return range
         }
 

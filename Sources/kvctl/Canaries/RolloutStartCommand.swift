@@ -110,13 +110,17 @@ extension RolloutCommand {
                 + Printer.json(putsOf: plan.operations)
             if options.dryRun { members.append(("dry_run", .bool(true))) }
             let values: String = Words.count(plan.operations.count, "value")
-            context.console.write(
-                globals.printer.result(
-                    "\(options.dryRun ? "would stage" : "staged") \(values) for \(target)", members)
-            )
-            guard waiting.wait else { return }
+            let text: String =
+                "\(options.dryRun ? "would stage" : "staged") \(values) for \(target)"
+            guard waiting.wait else {
+                return context.console.write(globals.printer.result(text, members))
+            }
+            if globals.writeOut != .json {
+                context.console.write(globals.printer.result(text, members))
+            }
             var wait = try await RolloutWait(rollouts, prefix: prefix, waiting, globals)
             let outcome: RolloutOutcome = try await wait.run()
+            globals.writeIfJSON(members + [("outcome", .string(outcome.rawValue))])
             try wait.check(outcome)
         }
 

@@ -189,7 +189,7 @@ extension Diagnosis {
             let evicts: Bool = response.report.keptBytes ?? 0 > budget / 10
             let condition: String =
                 evicts
-                ? "raise the limit; or \(change) and restart, if the oldest records of the change history may be lost"
+                ? "raise the limit; or \(change) on all members and restart them, if the oldest records of the change history may be lost"
                 : "\(change) and restart, or raise the limit"
             var remedies: [Remedy] = [control(member).remedy(.editSettings, if: condition)]
             // A learner's flag does not count, and no flag lowers the quota below this size.

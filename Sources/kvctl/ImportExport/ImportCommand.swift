@@ -83,7 +83,10 @@ struct ImportCommand: WritingCommand {
             """)
     var prune: Bool = false
 
-    @Flag(help: "With --prune, delete even if the source or the prefix looks like a mistake.")
+    @Flag(
+        help:
+            "With --prune, delete without asking, even if the source or the prefix looks like a mistake."
+    )
     var force: Bool = false
 
     @OptionGroup var atomicity: AtomicOption
@@ -201,13 +204,7 @@ struct ImportCommand: WritingCommand {
                 + (prune ? "\(deleted.count) deleted, " : "") + "\(job.unchangedCount) unchanged, "
                 + "\(job.source.skippedCount) skipped (\(job.source.wording.skipReason)), "
                 + "\(failureCount) failed")
-        if let revision = result.revision {
-            let scope: String = WholeChange.scope(
-                of: written.map(\.key), preferring: [Data(job.source.destination.bytes)])
-            let undo: String = Undo.command(
-                revision: revision, under: scope, inBatches: result.hasBatches, console)
-            console.note("wrote revision \(revision); to revert it: \(undo)")
-        }
+        if let advice = job.advice(after: result, console) { console.note(advice) }
         guard globals.writeOut == .json else { return { _ in [] } }
         var members: [(String, JSON)] = Printer.json(putsOf: written)
         if prune { members.append(("deleted", .array(deleted.map { .base64($0.key) }))) }

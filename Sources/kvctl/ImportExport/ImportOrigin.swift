@@ -50,7 +50,8 @@ enum ImportOrigin {
             guard !source.entries.isEmpty else {
                 throw CommandFailure(
                     "\(name) has no key to import, so nothing was written; check the prefix, or use an "
-                        + "older backup. Excluded keys and keys attached to a lease are skipped")
+                        + "older backup. Excluded keys and keys attached to a lease are skipped, and "
+                        + "so are secret keys in a copy to another prefix")
             }
         }
         let keys: [[UInt8]] = pairs.map { Array($0.key.dropFirst(start.count)) }

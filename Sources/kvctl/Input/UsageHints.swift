@@ -7,6 +7,7 @@ enum UsageHints {
         ["lease", "grant"]: "Example: kvctl lease grant 30s",
         ["lease", "timetolive"]:
             "For the leases with their keys and times: kvctl lease list -w table",
+        ["lock"]: "Example: kvctl lock NAME -- COMMAND",
         ["import"]: "Example: kvctl import DIRECTORY --prefix PREFIX",
         ["export"]: "Example: kvctl export PREFIX DIRECTORY",
         ["diff"]: "Example: kvctl diff PREFIX --from 10m",
@@ -51,7 +52,9 @@ enum UsageHints {
 
     /// Whether an argument may be a value or a password, which an error must not repeat.
     static func mayHaveSecret(_ arguments: [String]) -> Bool {
-        let commands: [[String]] = [["put"], ["user"], ["rollout", "start"], ["rules", "test"]]
+        let commands: [[String]] = [
+            ["put"], ["edit"], ["user"], ["rollout", "start"], ["rules", "test"],
+        ]
         return commands.contains { arguments.starts(with: $0) }
             || arguments.contains {
                 ["--password", "--user", "--put"].contains(where: $0.hasPrefix)

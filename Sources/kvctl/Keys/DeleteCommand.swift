@@ -12,8 +12,6 @@ struct DeleteArguments: ParsableArguments {
     @Flag(help: "Print the deleted key-value pairs.")
     var prevKv: Bool = false
 
-    func validate() throws { try range.selection(everything) }
-
     func operation() throws(ValidationError) -> KeyOperation {
         var deletion: KeyOperation = .delete(try range.selection(everything))
         deletion.returnsPrevious = prevKv

@@ -17,7 +17,7 @@ enum DocumentSyntax {
         // A framework's dialect can allow more, such as comments in appsettings.json.
         let name = String(key.split(separator: "/").last ?? "")
         guard (try? DocumentReader.read(value, as: format, named: name)) == nil else { return nil }
-        return "malformed \(format.rawValue.uppercased()), at \(fault.place)"
+        return "malformed \(format.rawValue.uppercased()), at line \(fault.position.line)"
     }
 
     private static func fault(in value: [UInt8], as format: DocumentFormat) -> InvalidValueError? {
@@ -27,11 +27,5 @@ enum DocumentSyntax {
         case .toml: ValidationRule.checkTOML(value)
         case .properties, .env: nil
         }
-    }
-}
-
-extension InvalidValueError {
-    fileprivate var place: String {
-        position.column > 1 ? "\(position)" : "line \(position.line)"
     }
 }

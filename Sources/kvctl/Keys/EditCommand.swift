@@ -56,8 +56,8 @@ struct EditCommand: WritingCommand {
         let text: [UInt8]? = Self.edited(try FileIO.read(file), from: old, isNew: current == nil)
         if text?[...].withoutLineEnd.isEmpty == true {
             throw CommandFailure.usage(
-                "the text is empty, so nothing was saved. For an empty value, run: "
-                    + console.suggestion("kvctl put \(key.shellQuoted) ''"))
+                "the text is empty, so nothing was saved. For an empty value, give kvctl put \"\" after the key"
+            )
         }
         if let text, let fault = DocumentSyntax.fault(in: text, of: key, replacing: old) {
             console.note("warning: \(key) is \(fault)")

@@ -48,6 +48,7 @@ struct GetCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        try range.checkIsRangeMeant()
         let client = try globals.makeClient()
         if isStreamable { return try await printInParts(client) }
         let response = try await subscriber.range(read.request, of: range.range, client)

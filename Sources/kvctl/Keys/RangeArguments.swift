@@ -38,20 +38,19 @@ struct RangeArguments: ParsableArguments {
 
     /// For a read, `--prefix` or `--from-key` is enough to select all keys.
     func checkForRead() throws(ValidationError) {
-        try checkIsRangeMeant()
         guard key.isEmpty, !prefix, !fromKey else { return }
         throw ValidationError("the key is missing; an empty key requires --prefix or --from-key")
     }
 
     /// The keys of a write or a grant.
-    @discardableResult
     func selection(_ everything: AllKeysOption) throws(ValidationError) -> Selection {
         try checkIsRangeMeant()
         return try everything.selection(key, extent)
     }
 
-    /// `cat` and `rm` take two keys for just those two.
-    private func checkIsRangeMeant() throws(ValidationError) {
+    /// `cat` and `rm` take two keys for just those two. Call it after the parser has finished, because
+    /// that takes the value of a mistyped option for a second key.
+    func checkIsRangeMeant() throws(ValidationError) {
         guard rangeEnd != nil, !isRange else { return }
         throw ValidationError(
             "this command takes one key, so run it once for each. For all keys from the first up to "

@@ -154,6 +154,7 @@ struct TxnText {
                 return put.operation(put.value?.rawBytes)
             case "get":
                 let read = try ReadArguments.parse(arguments)
+                try read.range.checkIsRangeMeant()
                 return .read(read.range.range, read.request)
             case "del": return try DeleteArguments.parse(arguments).operation()
             default: throw ValidationError("unknown operation; use get, put or del")
@@ -176,6 +177,9 @@ struct TxnText {
         if flag == "--ttl" {
             return
                 "a transaction cannot grant a lease; use --lease with the ID from kvctl lease grant"
+        }
+        if ["--print-value-only", "--raw", "--as", "--file", "--from-rev"].contains(flag) {
+            return "\(flag) has no effect within a transaction; remove it"
         }
         let whole: Set<String> = ArgumentRewriting.globalsWithValue.union([
             "-m", "--reason", "--dry-run", "--confirm-within", "--wait", "--yes", "--hex",

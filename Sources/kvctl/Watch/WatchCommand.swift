@@ -120,6 +120,7 @@ struct WatchCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        try range.checkIsRangeMeant()
         if delivery.hasFiles { DeliveryOptions.noteMistakenProfile(globals.connection.profile) }
         let client = try globals.makeClient()
         let reader: Subscription? = try delivery.subscriber.map {

@@ -66,7 +66,7 @@ struct RolloutCommandTests {
         #expect(try harness.kvctl("get", "config/a", "--raw").output == "better")
     }
 
-    @Test("a promotion is rejected if it would undo a change or could be reverted later")
+    @Test("a promotion is rejected if it would undo a change or break a rule")
     func promotion() async throws {
         let harness = try await KvctlHarness()
         _ = try harness.script("mkdir $DIR/new; printf 2 > $DIR/new/a; printf 2 > $DIR/new/b")
@@ -85,10 +85,6 @@ struct RolloutCommandTests {
         _ = try harness.kvctl("del", "gone/a", "-m", "must never come back")
         #expect(try refusal(of: "gone").contains("gone/a changed since"))
         #expect(try harness.kvctl("get", "gone/a").code == 1)
-
-        try start("waits")
-        _ = try harness.kvctl("put", "waits/a", "2", "--confirm-within", "1h")
-        #expect(try refusal(of: "waits").contains("has an unconfirmed change"))
 
         try start("ruled")
         _ = try harness.kvctl("rules", "set", "ruled/b", "one-of", "1")

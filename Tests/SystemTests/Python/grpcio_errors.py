@@ -70,7 +70,7 @@ fails(
 )
 fails(
     KV + "Txn",
-    b"".join(field(2, field(2, put(b"k%d" % n))) for n in range(129)),
+    b"".join(field(2, field(2, put(b"k%d" % n))) for n in range(10_001)),
     C.INVALID_ARGUMENT,
     "etcdserver: too many operations in txn request",
 )

@@ -76,7 +76,8 @@ struct WebUIKeyPageTests {
 struct WebUIWritingTests {
     @Test("an action writes all of its keys or none, once, and byte for byte")
     func writing() async throws {
-        try expectOK([], try await webCluster(size: 1), script: "webui/writing.py")
+        try expectOK(
+            [], try await webCluster(size: 1, ["--max-txn-ops=128"]), script: "webui/writing.py")
     }
 
     @Test("the web UI and kvctl agree on one file of cases")

@@ -23,7 +23,7 @@ struct KvctlExportTests {
             "$KVCTL" export a three --rev "$rev" 2>/dev/null
             diff -r one three
             cat one/db/%value
-            "$KVCTL" export / four 2>/dev/null; "$KVCTL" put /app/k 1 >/dev/null
+            "$KVCTL" export / four --allow-empty 2>/dev/null; "$KVCTL" put /app/k 1 >/dev/null
             "$KVCTL" export / four 2>/dev/null; find four -type f
             """#)
         #expect(output == "Only in one: %value\nvalue of /db" + "four/app/k\n")

@@ -30,7 +30,7 @@ struct KvctlHintTests {
         _ = try harness.kvctl("rules", "set", "/shop/a", "integer")
         for (command, code) in [
             ("get shop/a", 1), ("del shop/a", 0), ("del shop/a --dry-run", 0), ("edit shop/a", 0),
-            ("ls shop/a", 0), ("get shop/ shop0", 0), ("get shop/ --from-key", 0),
+            ("ls shop/a", 0), ("get shop/ shop0 --range", 0), ("get shop/ --from-key", 0),
             ("put shop/a --from-rev 2", 1), ("put shop/a --ignore-value", 1),
             ("history shop/a", 1), ("history purge shop/a", 1), ("history keep shop/", 0),
             ("import $DIR/in --prefix shop --dry-run", 0), ("rules test shop/", 0),

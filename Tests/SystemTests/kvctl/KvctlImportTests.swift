@@ -20,6 +20,7 @@ struct KvctlImportTests {
                 ProcessCluster.program("kvctl").path,
                 [
                     "--endpoints", cluster.endpoints, "import", folder.path, "--prefix", "f/",
+                    "--no-atomic",
                 ] + options)
             return (result.errors, result.code)
         }

@@ -102,7 +102,7 @@ struct KvctlSafetyTests {
             "$KVCTL" get --prefix k | hex
             "$KVCTL" get "k$word" --raw | "$KVCTL" put copy -
             "$KVCTL" get copy --raw | hex
-            : >"$DIR/$word.file"; "$KVCTL" put "$word.file" --file "$DIR/$word.file" >/dev/null
+            echo 1 >"$DIR/$word.file"; "$KVCTL" put "$word.file" --file "$DIR/$word.file" >/dev/null
             mkdir "$DIR/$word"; printf 'a\n\n' >"$DIR/$word/$word"
             "$KVCTL" import "$DIR/$word" --prefix i/ >/dev/null 2>&1
             "$KVCTL" get "i/$word" --raw | hex

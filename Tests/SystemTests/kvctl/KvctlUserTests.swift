@@ -42,7 +42,8 @@ struct KvctlUserTests {
                     .map(String.init)
             }
             let theirs = try etcdctl(cluster, arguments("them"))
-            let ours = try kvctl(cluster, arguments("us"))
+            let ours = try kvctl(
+                cluster, arguments("us") + (command.hasSuffix("write b c") ? ["--range"] : []))
             #expect(theirs.code == 0 && ours.code == 0, "\(command): \(ours.errors)")
             #expect(
                 ours.output

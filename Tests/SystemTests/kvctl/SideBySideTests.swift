@@ -45,7 +45,8 @@ struct SideBySideTests {
         }
         try call(.kvctl, ["put", "a", "4"])
         try expectSame("get", "a")
-        try expectSame("get", "a", "c")
+        #expect(
+            try call(.kvctl, ["get", "a", "c", "--range"]) == call(.etcdctl, ["get", "a", "c"]))
         try expectSame("get", "app/", "--prefix")
         try expectSame("get", "", "--from-key")
         try expectSame("get", "a", "--keys-only")
@@ -67,7 +68,9 @@ struct SideBySideTests {
     @Test("-w fields prints the same output")
     func fields() throws {
         try call(.kvctl, ["put", "a", "\"é\\\t\u{1}\u{a0}\u{200b}😀", "--ttl", "1h"])
-        for line in ["get a z", "get a --keys-only", "del none", "lease list", "member list"] {
+        for line in [
+            "get a --from-key", "get a --keys-only", "del none", "lease list", "member list",
+        ] {
             let arguments = line.components(separatedBy: " ") + ["-w", "fields"]
             #expect(try call(.kvctl, arguments) == call(.etcdctl, arguments))
         }

@@ -155,6 +155,8 @@ private struct Bench {
         case let grant as RoleCommand.GrantPermission: _ = try await grant.check(session)
         case let purge as HistoryCommand.Purge: try await purge.check(session)
         case let export as ExportCommand: try await export.check(session)
+        case let get as GetCommand: try get.read.range.checkIsRangeMeant()
+        case let watch as WatchCommand: try watch.range.checkIsRangeMeant()
         // Of the other commands, only the arguments are checked.
         default: break
         }

@@ -12,7 +12,9 @@ extension ChangeSession {
         guard console.canAsk, !settings.hasConsent, !settings.isDryRun, !plan.allOperations.isEmpty
         else { return nil }
         if let question = plan.question { return "\(question) (\(plan.operations.summary))?" }
-        let count: Int = try await unnamedDeletions(in: plan)
+        let count: Int =
+            plan.isLiteral
+            ? try await keysInRanges(of: plan) : plan.operations.count(where: \.isDeletion)
         return count > Self.ordinaryDeletions ? "Delete \(Words.count(count, "key"))?" : nil
     }
 
@@ -29,9 +31,8 @@ extension ChangeSession {
         }
     }
 
-    /// A user who may not read the keys cannot count them, and is not asked.
-    private func unnamedDeletions(in plan: ChangePlan) async throws -> Int {
-        guard plan.isLiteral else { return plan.operations.count(where: \.isDeletion) }
+    /// The number of keys in the ranges that a plan deletes, as far as the user may read them.
+    func keysInRanges(of plan: ChangePlan) async throws -> Int {
         var count: Int = 0
         for range in plan.allOperations.flatMap(\.deletedRanges) where !range.end.isEmpty {
             var request: Etcd.RangeRequest = .keys(range)

@@ -22,9 +22,11 @@ extension ChangeSession {
         return plan
     }
 
-    /// A bulk command also keeps a mark as it is, because another one may cover fewer keys.
+    /// A lease would remove a mark later. A bulk command also keeps a mark as it is, because another one
+    /// may cover fewer keys.
     private func endangersMarks(_ operation: KeyOperation, _ plan: ChangePlan) -> Bool {
-        (operation.isDeletion || !plan.isLiteral && !operation.isCreation)
+        let expires: Bool = operation.lease != 0 || plan.ttlSeconds != nil
+        return (operation.isDeletion || expires || !plan.isLiteral && !operation.isCreation)
             && operation.keys.intersection(.prefix(ReservedKeys.secrets)) != nil
     }
 

@@ -12,36 +12,63 @@ extension ChangeSession {
         if let governed = plan.governedKeys { try await checkIsOneDirectory(governed.range) }
     }
 
+    /// The keys that a command affects besides the present ones.
+    package enum Reach {
+        case present
+        /// A purge also covers deleted keys.
+        case past
+        /// A grant also covers the keys of a directory that is still empty.
+        case future
+    }
+
     /// Refuses a prefix such as `/shop` that matches keys in both `/shop/` and `/shop-admin/`. A prefix
     /// that ends in punctuation is taken as deliberate. A user who may not read the keys passes.
-    package func checkIsOneDirectory(_ range: KeyRange) async throws {
+    package func checkIsOneDirectory(_ range: KeyRange, reach: Reach = .present) async throws {
         guard case .prefix(let prefix) = range, case let directory = DirectoryPrefix(prefix),
             directory.hasAddedSlash
         else { return }
-        let longer: KeyRange = .range(prefix + [0], range.end)
-        let reads: [KVTransaction.Operation] =
-            ([.prefix(directory.bytes)] + longer.removing(prefix: directory.bytes)).map { part in
-                .get(part) {
-                    $0.keysOnly = true
-                    $0.limit = 1
-                }
-            }
+        let beside: [KeyRange] = KeyRange.range(prefix + [0], range.end).removing(
+            prefix: directory.bytes)
         let found: [Data?]
         do throws(KVClientError) {
-            found = try await store.commit(KVTransaction(then: reads).request, revertedWith: nil)
-                .responses.map { $0.responseRange.kvs.first?.key }
+            found = try await firstKeys(in: [.prefix(directory.bytes)] + beside, reach)
         } catch {
             guard error.kind == .refused(.permissionDenied) else { throw error }
             return
         }
-        guard found[0] != nil, let neighbor = found.dropFirst().compactMap(\.self).first else {
-            return
+        // In `/shop-admin`, but not in `/shop1`, the prefix is a whole name that may yet get keys.
+        let neighbor: Data? = found.dropFirst().compactMap(\.self).first { key in
+            found[0] != nil
+                || reach == .future
+                    && !DirectoryPrefix(Array(key.prefix(prefix.count + 1))).hasAddedSlash
         }
+        guard let neighbor else { return }
         throw ChangeError(
             .selection,
             "the prefix \(prefix.quoted) matches \(neighbor.quoted) besides the keys under "
                 + "\(directory.bytes.quoted), so nothing was changed. For that directory, write "
-                + "\(directory.bytes.quoted); name any other in a command of its own")
+                + "\(directory.bytes.quoted); name any other in a command of its own, such as with the "
+                + "prefix \(neighbor.prefix(prefix.count + 1).quoted)")
+    }
+
+    private func firstKeys(in ranges: [KeyRange], _ reach: Reach) async throws(KVClientError)
+        -> [Data?]
+    {
+        let reads: [KVTransaction.Operation] = ranges.map { range in
+            .get(range) {
+                $0.keysOnly = true
+                $0.limit = 1
+            }
+        }
+        var keys: [Data?] = try await store.commit(
+            KVTransaction(then: reads).request, revertedWith: nil
+        )
+        .responses.map { $0.responseRange.kvs.first?.key }
+        for index in keys.indices where reach == .past && keys[index] == nil {
+            var log = ChangeLog(store, ranges: [ranges[index]], keysOnly: true)
+            keys[index] = try await log.nextRevision()?.first?.kv.key
+        }
+        return keys
     }
 
     /// Refuses the purge of keys that neither exist nor have left a trace in a history.

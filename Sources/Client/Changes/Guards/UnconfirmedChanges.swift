@@ -54,7 +54,9 @@ extension ChangeSession {
         let unconfirmed = try await UnconfirmedChanges(store) { key in
             scopes.contains { $0.contains(key) }
         }
-        if needsConfirmation { try checkCanConfirm(plan, isSupported: unconfirmed.isSupported) }
+        if needsConfirmation {
+            try await checkCanConfirm(plan, isSupported: unconfirmed.isSupported)
+        }
         let obstacles = unconfirmed.byKey.filter { key, pending in
             let isRewritten: Bool = deleted.contains(key) ? !pending.isDeletion : put.contains(key)
             // The server rejects a second confirmed commit of a key.
@@ -70,7 +72,7 @@ extension ChangeSession {
                 + "nothing was written; first run \(commands[0]), or \(commands[1])")
     }
 
-    private func checkCanConfirm(_ plan: ChangePlan, isSupported: Bool) throws(ChangeError) {
+    private func checkCanConfirm(_ plan: ChangePlan, isSupported: Bool) async throws {
         // Such a server would keep the change for ever.
         guard isSupported else {
             throw ChangeError(
@@ -78,9 +80,12 @@ extension ChangeSession {
                     + "--confirm-within")
         }
         let limit: Int = StoreLimits().unconfirmedChanges
-        guard plan.operations.count > limit else { return }
+        let count: Int =
+            try await keysInRanges(of: plan)
+            + plan.operations.count { $0.keys.end.isEmpty && ($0.isPut || $0.isDeletion) }
+        guard count > limit else { return }
         throw ChangeError(
-            "a confirmed commit can change at most \(limit) keys, not \(plan.operations.count); "
+            "a confirmed commit can change at most \(limit) keys, not \(count); "
                 + "nothing was changed. Change fewer keys at a time, or omit --confirm-within")
     }
 }

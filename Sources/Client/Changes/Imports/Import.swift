@@ -18,6 +18,8 @@ package struct Import {
     package let unchangedCount: Int
     /// The number of items that could not be read.
     package let failureCount: Int
+    /// Whether `undo` can find all batches of the import.
+    private let canUndoBatches: Bool
 
     /// - Parameter author: the user who will write it, whose own changes need no note.
     package init(
@@ -29,6 +31,7 @@ package struct Import {
             prunes ? try await original.readingMarks(in: session.store) : original
         let comparison = try await ImportComparison(source, session.store)
         self.source = source
+        canUndoBatches = settings.allowsBatches ? try await session.store.hasChangeHistory() : true
         unchangedCount = comparison.unchangedCount
         failureCount = source.failureCount + comparison.failures.count
         for failure in comparison.failures { session.console.note(failure) }
@@ -70,6 +73,23 @@ package struct Import {
         } else {
             plan.objection = ChangeError(.secret, "nothing was written: \(problem)")
         }
+    }
+
+    /// Says what was written, and how to revert it; nil if nothing is known to be.
+    package func advice(after result: ChangeResult, _ console: any ChangeConsole) -> String? {
+        guard let revision = result.revision else { return nil }
+        let scope: String = WholeChange.scope(
+            of: result.operations.map(\.key), preferring: [Data(source.destination.bytes)])
+        guard !canUndoBatches, let before = result.revisionBeforeBatches else {
+            return "wrote revision \(revision); to revert it: "
+                + Undo.command(
+                    revision: revision, under: scope, inBatches: result.hasBatches, console)
+        }
+        let keys: String = scope.shellQuoted + (Selection.coversAllKeys(scope) ? " --all" : "")
+        return
+            "wrote batches up to revision \(revision), which this server does not record as one change. "
+            + "To see what reverting them would change, with all later writes there: "
+            + console.suggestion("kvctl rollback \(keys) --to \(before) --no-atomic --dry-run")
     }
 
     /// The keys under the prefix that the source lacks.

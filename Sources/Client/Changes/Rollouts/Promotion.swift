@@ -65,6 +65,16 @@ extension ChangeSession {
     }
 }
 
+extension StoredRollout {
+    /// How to go on after a part of its promotion.
+    var resumptionAdvice: String {
+        let prefix: String = rollout.prefix.quoted
+        return "They are already promoted, and all subscribers get the staged values. To resume: "
+            + "kvctl rollout promote \(prefix) --no-atomic --no-require-applied. To revert: kvctl "
+            + "rollout abort \(prefix), which names the undo of those values"
+    }
+}
+
 extension KeyStore {
     /// What interrupted promotions have already made stable: the number of values, and a revision
     /// of each promotion, newest first.

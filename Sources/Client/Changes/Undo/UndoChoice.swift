@@ -46,7 +46,8 @@ struct UndoChoice {
                 "the change history has no manual change\(scope) that you may read; \(remedy)")
         }
         let summary: String = latest.summary(console)
-        let undo: String = command(revision: latest.revisions.upperBound)
+        let hasBatches: Bool = latest.revisions.count > 1
+        let undo: String = command(revision: latest.revisions.upperBound, inBatches: hasBatches)
         // The user probably means the rollout, and not the change before it.
         guard canaryStart <= latest.revisions.upperBound else {
             throw ChangeError(
@@ -59,7 +60,9 @@ struct UndoChoice {
             throw ChangeError(
                 .noConsent,
                 lines: ["the latest manual change is an undo, so nothing was changed: \(summary)"]
-                    + (isFinished ? [] : ["To finish that undo: \(command(revision: reverted))"])
+                    + (isFinished
+                        ? []
+                        : ["To finish that undo: \(command(revision: reverted, inBatches: true))"])
                     + [
                         "To take it back, and restore what it has reverted: \(undo)",
                         "To revert an earlier change, find it with kvctl history "
@@ -111,8 +114,9 @@ struct UndoChoice {
         reader.session.note(hint: await SlashHint(store).hint(forHistoryOf: reader.subtree))
     }
 
-    private func command(revision: Int64) -> String {
-        Undo.command(revision: revision, under: prefix, inBatches: allowsBatches, console)
+    private func command(revision: Int64, inBatches: Bool) -> String {
+        Undo.command(
+            revision: revision, under: prefix, inBatches: inBatches || allowsBatches, console)
     }
 
     private var revisionHint: String {

@@ -20,6 +20,8 @@ package struct WholeChange {
         }
         if try await !reader.mayReadSubtree() {
             unknownKeys = "keys that you may not read"
+        } else if change?.note == nil, try await !session.store.hasChangeHistory() {
+            unknownKeys = "other batches of that command, because this server does not record them"
         } else if let note = change?.note, !note.automatic, !note.hasIdentity {
             unknownKeys = "other batches of that command, because its record does not identify them"
         } else {
@@ -37,5 +39,18 @@ package struct WholeChange {
             keys.allSatisfy { $0.starts(with: prefix) }
         }
         return String(rawBytes: scope ?? Data())
+    }
+}
+
+extension KeyStore {
+    /// Servers other than Martlet have none.
+    func hasChangeHistory() async throws(KVClientError) -> Bool {
+        do throws(KVClientError) {
+            _ = try await changes(.with { ($0.limit, $0.keysOnly) = (1, true) })
+            return true
+        } catch {
+            guard error.kind == .refused(.unimplemented) else { throw error }
+            return false
+        }
     }
 }

@@ -16,10 +16,13 @@ package struct ChangeResult: Sendable {
     package internal(set) var response: Etcd.TxnResponse = Etcd.TxnResponse()
     /// The last revision that is known to be written.
     package internal(set) var revision: Int64?
-    package internal(set) var hasBatches: Bool = false
+    /// A revision before the first batch; nil for one transaction.
+    package internal(set) var revisionBeforeBatches: Int64?
     /// The lease of a plan that expires.
     package internal(set) var grant: Etcd.LeaseGrantResponse?
     var grantedConfirmation: Confirmation?
+
+    package var hasBatches: Bool { revisionBeforeBatches != nil }
 
     /// The operations that have changed a key.
     package var writes: [KeyOperation] {

@@ -73,9 +73,6 @@ extension ChangeWriter {
     /// How to go on after a part of a promotion; nil for other plans.
     var resumption: String? {
         guard case .promoted(let stored) = plan.route else { return nil }
-        let prefix: String = stored.rollout.prefix.quoted
-        return "They are already promoted, and all subscribers get the staged values. To resume: "
-            + "kvctl rollout promote \(prefix) --no-atomic --no-require-applied. To revert: kvctl "
-            + "rollout abort \(prefix), which names the undo of those values"
+        return stored.resumptionAdvice
     }
 }

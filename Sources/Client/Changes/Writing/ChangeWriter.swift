@@ -86,7 +86,7 @@ struct ChangeWriter {
         let batches = BatchWriter(
             committer: committer, identity: identity, console: session.console)
         let outcome: BatchWriter.Outcome = try await batches.write(plan.operations)
-        result.hasBatches = true
+        result.revisionBeforeBatches = identity.after
         result.operations = outcome.written
         result.revision = outcome.revision
         try check(outcome.rejections, outcome.obstacle)
@@ -183,7 +183,7 @@ struct ChangeWriter {
         if try await !rehearse(), !plan.isForOtherUser {
             session.console.note(
                 "could not check that the server accepts the change and its size, because you may "
-                    + "not write all of its keys")
+                    + "not read and write all of its keys")
         }
         result.operations = plan.operations
         guard plan.isLiteral else { return result }
@@ -192,7 +192,19 @@ struct ChangeWriter {
             else: plan.alternative.map(\.prediction))
         let response = try await store.commit(reads.request, revertedWith: nil)
         record(response, of: response.succeeded ? plan.operations : plan.alternative)
+        for put in result.operations where put.isPut { try await checkPreconditions(of: put) }
         return result
+    }
+
+    /// The server checks these only for a put that runs.
+    private func checkPreconditions(of put: KeyOperation) async throws {
+        if put.lease != 0, try await store.leaseTimeToLive(put.lease, keys: false).ttl < 0 {
+            throw ChangeError("the lease of \(put.key.quoted) does not exist; grant a new one")
+        }
+        if put.keepsLease || !put.hasValue, try await store.range(.keys(put.keys)).kvs.isEmpty {
+            throw ChangeError(
+                "\(put.key.quoted) does not exist, so it has no value or lease to keep")
+        }
     }
 
     // MARK: - Failures

@@ -81,7 +81,7 @@ def profiles(production):
     assert kvctl(production, "get --prefix") == ""
     job = f"--profile staging lock job -- {production.programs}/kvctl get flag"
     assert kvctl(production, job).split() == ["flag", "1"]
-    assert "different clusters" in kvctl(production, job, 2, MARTLET_ENDPOINTS=production.endpoint)
+    assert kvctl(production, job, MARTLET_ENDPOINTS=production.endpoint).split() == ["flag", "1"]
 
     os.environ["XDG_CONFIG_HOME"] = str(Path.cwd())
     staging.start_agent("agent", endpoint=tap.url)

@@ -159,6 +159,8 @@ def overrides(session: Session) -> None:
     session.run(f"lease revoke {lease}")
     assert "1 key deleted" in session.run(f"undo --revision {revision} c/")
     assert f"already reverted revision {revision}: nothing was changed" in session.run(f"undo --revision {revision} c/")
+    session.run("put c/a temporary --ttl 1h")
+    session.run("del c/a")
     assert "attached to a lease" in session.run("undo c/", 1)
 
     session.run("put e/a permanent")

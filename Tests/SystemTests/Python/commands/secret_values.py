@@ -67,7 +67,7 @@ def planted_value(martlet):
     kvctl(martlet, "put /shop/port 80")
     kvctl(martlet, "rules set /shop/db/ --dir secret")
     kvctl(martlet, "snapshot save backup.snap")
-    enable_authentication(martlet, alice=["/shop/", "/copy/", "martlet/rollouts/"])
+    enable_authentication(martlet, alice=["/shop/", "martlet/rollouts/"])
     martlet.start("reader", [martlet.programs / "kvctl", "--endpoints", martlet.endpoint, ROOT, "watch", "/shop/",
                              "--prefix", "--expand", "--json", "out.json", "--as", "reader"])
     Path("config/db").mkdir(parents=True)
@@ -77,8 +77,7 @@ def planted_value(martlet):
 
     diffs = ["history /shop/db/pin", "history /shop --prefix", "diff /shop --from 3", "undo /shop --dry-run --diff",
              "rollback /shop --to 4 --dry-run --diff", "import config --prefix /shop/ --dry-run --diff",
-             "import --from-backup backup.snap --prefix /shop/ --dry-run --diff",
-             "import --from-backup backup.snap --from-prefix /shop/db/ --prefix /copy/ --dry-run --diff"]
+             "import --from-backup backup.snap --prefix /shop/ --dry-run --diff"]
     seen = {}
     for line in diffs:
         for options in "", "-w json", "-w table", "--hex":
@@ -112,7 +111,7 @@ def planted_value(martlet):
 def marks(martlet):
     """A user learns the marks of the keys that it may read, and nothing else."""
     martlet.start_store()
-    for mark in "/ --dir", "/shop/db/ --dir", "/shop/key --exact", "/shopping", "/other/ --dir":
+    for mark in "/ --dir --all", "/shop/db/ --dir", "/shop/key --exact", "/shopping", "/other/ --dir":
         kvctl(martlet, f"rules set {mark} secret")
     kvctl(martlet, "rules set /shop/db/ --dir json")
     assert re.findall(r"^/shop/db/ +(.*)", kvctl(martlet, "rules list"), re.MULTILINE) == ["json", "secret"]
@@ -151,23 +150,18 @@ def lasting_marks(martlet):
     assert not reveals(kvctl(martlet, "history /shop/pin"))
 
     kvctl(martlet, "rules del /shop/ --secret")
-    for source in "--prefix /shop/", "--from-prefix /shop/ --prefix /copy/", "--all":
+    for source in "--prefix /shop/", "--all":
         line = f"import --from-backup backup.snap {source} --dry-run --diff"
         assert not reveals(kvctl(martlet, line)) and reveals(kvctl(martlet, f"{line} --show-values")), line
         assert ("no mark covers" in kvctl(martlet, line)) == (source != "--all"), line
     kvctl(martlet, "import --from-backup backup.snap --all")
     assert not reveals(kvctl(martlet, "history /shop/pin"))
 
-    # Nor does a copy.
-    kvctl(martlet, "put /shop/port 80")
-    assert "no mark covers" in kvctl(martlet, "import --from-backup early.snap --from-prefix /shop/ --prefix /b/",
-                                     code=1)
-    assert "no mark covers" in kvctl(martlet, "rollout start /copy/ --from-prefix /shop/ --to 100%", code=1)
-    refusal = kvctl(martlet, "import --from-prefix /shop/ --prefix /copy/ --exclude port", code=1)
-    assert not reveals(refusal) and not reveals(kvctl(martlet, "get /copy/ --prefix"))
-    kvctl(martlet, re.search(r"rules set \S+ --exact secret", refusal)[0])
-    kvctl(martlet, "import --from-prefix /shop/ --prefix /copy/ --exclude port")
-    assert reveals(kvctl(martlet, "get /copy/pin")) and not reveals(kvctl(martlet, "history /copy/pin"))
+    # Nor does a copy from a backup, whichever of the two has the mark.
+    for backup in "early.snap", "backup.snap":
+        refusal = kvctl(martlet, f"import --from-backup {backup} --from-prefix /shop/ --prefix /copy/", code=1)
+        assert "skipped 1 secret key" in refusal and not reveals(refusal) and not kvctl(martlet, "get /copy/ --prefix")
+        kvctl(martlet, "rules del /shop/ --secret", code=None)
 
     # The parser finds -h in this password.
     assert "write -- before it" in kvctl(martlet, "put /shop/pin -Xk3h9_q", code=2)

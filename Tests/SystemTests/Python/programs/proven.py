@@ -5,6 +5,7 @@ Usage: proven.py SCENARIO PROGRAMS
 
 import base64
 import json
+import re
 import shlex
 import shutil
 import urllib.request
@@ -86,7 +87,7 @@ def sources(martlet: Martlet) -> None:
     settle(martlet)
     martlet.kvctl("put", "app/v", "crash")
     text = stopped(martlet)
-    assert "changed: app/v, by 127.0.0.1" in text, text
+    assert re.search(r"changed: app/v, by \S+@\S+ \(unverified\)", text), text
     assert "STOPPED by old" in martlet.kvctl("rollout", "status", "app").stdout
     [listed] = json.loads(martlet.kvctl("rollout", "list", "-w", "json").stdout)
     assert (listed["app"], listed["state"]) == ("shop", "stopped")
@@ -187,7 +188,7 @@ def canaries(martlet: Martlet) -> None:
     start(martlet, "after", "2")
     martlet.kvctl(*"rollout start app/v crash --to 100%".split())
     text = martlet.kvctl(*"rollout status app/v --wait".split(), check=False).stdout
-    assert "changed: app/v, by 127.0.0.1" in text and "rollout abort app/v" in text, text
+    assert re.search(r"changed: app/v, by \S+@\S+ \(unverified\)", text) and "rollout abort app/v" in text, text
 
 
 def reloads(martlet: Martlet) -> None:

@@ -72,7 +72,7 @@ def commands(martlet: Martlet) -> None:
 
     check("put /shop/v 2 -m reason", "2")
     assert "reason" not in kvctl(martlet, "blame martlet/")
-    check("undo", "1")
+    check("undo /shop/", "1")
     check("del /shop/v", "")
     for _ in range(2):
         check(f"rollback /shop/ --to {first}", "1")
@@ -90,7 +90,7 @@ def commands(martlet: Martlet) -> None:
     assert "web: the change has stopped" in kvctl(martlet, f"rollout promote /shop/v {WAIT}", 1)
     advice = kvctl(martlet, "rollout abort /shop/", 1)
     assert "to undo: kvctl undo --revision" in advice and "rollout start" not in advice, advice
-    for line in "del /shop/v", "undo", "rollback /shop/ --to 1":
+    for line in "del /shop/v", "undo /shop/", "rollback /shop/ --to 1":
         kvctl(martlet, f"{line} --dry-run --wait", 2)
 
 

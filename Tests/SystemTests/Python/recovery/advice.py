@@ -19,8 +19,8 @@ from harness.processes import wait_for
 
 SOURCES = [Path(__file__).resolve().parents[4] / "Sources" / name for name in ("kvctl", "Client/Changes")]
 # A writing command with an argument that the program fills in.
-ADVICE = re.compile(r'\.command\(\s*revision|suggestion\("resume"|kvctl (undo|rollback|put|del|confirm|compaction|lease revoke'
-                    r'|rollout (abort|promote|widen|retry)) (--\w+ )?\\\(')
+ADVICE = re.compile(r'\.command\(\s*revision|suggestion\("resume"|kvctl (undo|rollback|put|del|confirm|compaction'
+                    r'|lease revoke|rollout (abort|promote|widen|retry)) (--\w+ )?\\\(')
 # Each is too large for one transaction.
 OLD, NEW = ({f"k{number}": value for number in range(66)} for value in ("old", "new"))
 PROFILES = {"application.yml": "v: base", "application-test.yml": "v: good", "application-prod.yml": "v: old"}
@@ -140,7 +140,8 @@ TABLE = {
     ],
     "rollouts": [
         Row("FailedChange", [canary, START, WAIT + "{p}"], ABORT, OLD),
-        Row("StoredRollout", [canary, START, WAIT + "{p}", "rollout promote {p}"], r"rollout widen \S+ --to \d+%", OLD, 1),
+        Row("StoredRollout", [canary, START, WAIT + "{p}", "rollout promote {p}"],
+            r"rollout widen \S+ --to \d+%", OLD, 1),
         Row("StoredRollout", [START, START], ABORT, OLD),
         Row("RolloutPromoteCommand", ["rollout start {p} --from one --to 100%", "rollout promote {p}"],
             r"rollout promote \S+ --no-require-applied", K1),
@@ -161,7 +162,7 @@ TABLE = {
         Row("UndoChoice", [*HALF_UNDONE, "undo {p}"], UNDO, OLD, lead="finish that undo: "),
         Row("UndoChoice", [*HALF_UNDONE, "undo {p}"], UNDO, NEW, lead="has reverted: "),
         Row("Undo", [IMPORT, "undo {p}k1"], UNDO, OLD),
-        Row("ImportCommand", [IMPORT], UNDO, OLD),
+        Row("Import", [IMPORT], UNDO, OLD),
         Row("PurgeCommand", ["put {p}k1 new", "history purge {p}k1 --no-compact"], r"compaction \d+", K1),
         Row("ServiceCommand", [registration, "service drain {name} one"], r"service resume \w+ one", OLD),
     ],

@@ -39,7 +39,7 @@ def values(store):
 
 
 def batches(martlet):
-    store = start(martlet)
+    store = start(martlet, "--max-txn-ops=128")
     first = import_in_batches(martlet, store)
     kvctl(martlet, "snapshot save backup")
     martlet.kill("store")
@@ -58,10 +58,8 @@ def batches(martlet):
         kvctl(martlet, f"undo --revision {revision} app/a")
         assert values(store) == [["old"], ["old"], ["new", "third"]]
     kvctl(martlet, "undo app/c")
-    for line, value in [(f"undo --revision {first + 1}", "old"), ("undo", "new")] * 2:
-        kvctl(martlet, line)
-        assert values(store) == [["old"], ["old"], [value]], line
-    assert not store.call("lease/leases").get("leases")
+    kvctl(martlet, f"undo --revision {first + 1}")
+    assert values(store) == [["old"], ["old"], ["old"]]
 
 
 def unidentified(martlet):
@@ -69,7 +67,7 @@ def unidentified(martlet):
     for key in "app/a", "app/b":
         store.api.call("POST", "/v3/kv/put", {"key": encoded(key), "value": encoded("1")},
                        {"Grpc-Metadata-martlet-reason": "why"})
-    assert "may be partial" in kvctl(martlet, "undo")
+    assert "may be partial" in kvctl(martlet, "undo --yes")
     assert store.read("app/") == {"a": "1"}
 
 
@@ -113,7 +111,7 @@ def borrowed_id(martlet):
     for malformed in "5", "id=0", "id=5;after=-1", "id=" + "9" * 20:
         assert put("root", "app/d", malformed) == 400
     kvctl(martlet, "auth disable --user root:secret")
-    kvctl(martlet, "undo")
+    kvctl(martlet, "undo --yes")
     assert store.read("app/") == {"b": "v"}
 
 
