@@ -24,11 +24,25 @@ struct ClusterChoiceTests {
 
     private static let profiles = [
         "prod": "endpoints: https://prod:1\ncacert: ca.pem\nuser: a\npassword: saved",
-        "test": "endpoints: http://test:1", "login": "user: a\npassword: saved",
+        "test": "endpoints: http://test:1", "user": "user: a", "login": "user: a\npassword: saved",
     ]
     private static let job = "MARTLET_ENDPOINTS=https://prod:1 MARTLET_USER=a MARTLET_PASSWORD=set"
 
+    private static let both =
+        job + " ETCDCTL_ENDPOINTS=test:1 ETCDCTL_USER=b ETCDCTL_PASSWORD=theirs"
+
     private static let cases = [
+        Case(both, "--endpoints https://prod:1", "prod", "set"),
+        Case(both, "--endpoints test:1", "test", "theirs"),
+        Case(both, "--endpoints other:1", "other", nil),
+        Case(both + " MARTLET_CACERT=DIR/ca.pem", "--endpoints https://prod:1", "prod", "set"),
+        Case(job + " ETCDCTL_CACERT=DIR/ca.pem", "--endpoints https://new:1", "new", "set"),
+        Case(
+            "MARTLET_PROFILE=prod ETCDCTL_ENDPOINTS=test:1 ETCDCTL_USER=b:theirs",
+            "--endpoints https://prod:1", "prod", "saved"),
+        Case(
+            "MARTLET_PROFILE=user MARTLET_ENDPOINTS=prod:1 MARTLET_PASSWORD=set",
+            "--endpoints test:1", "test", nil),
         Case(job, "", "prod", "set"),
         Case(job, "--endpoints https://prod:1", "prod", "set"),
         Case(job, "--endpoints http://prod:1", "prod", nil),
@@ -98,6 +112,9 @@ struct ClusterChoiceTests {
         try withProfiles(example.variables) { environment in
             let parent = try choose(example.flags, environment)
             #expect(parent.hosts == [example.host] && parent.password == example.password)
+            for other in ["set", "theirs"] where other != example.password {
+                #expect(!parent.inherited.values.contains { $0.hasSuffix(other) })
+            }
             let child = try choose("", parent.inherited)
             #expect(child.hosts == parent.hosts && child.password == parent.password)
             #expect(child.inherited == parent.inherited)

@@ -3,10 +3,24 @@ import KVClient
 /// Keeps the settings of different clusters apart. Flags, variables and a profile can each name a
 /// cluster, and neither a write nor a password may reach the wrong one.
 extension ConnectionOptions {
-    /// Loads the profile, and decides which variables apply beside it.
+    /// Loads the profile, and decides which variables apply. Each family of variables has a login of its
+    /// own, which is ignored if it belongs to another cluster, unless a flag names the user.
     package func environmentDefaults(
         mayBlock: Bool = true,
         environment: @escaping (String) -> String? = EnvironmentDefaults.environment
+    ) throws(KVClientError) -> EnvironmentDefaults {
+        var defaults: EnvironmentDefaults = try defaultsBesideProfile(mayBlock, environment)
+        for family in EnvironmentDefaults.prefixes where login.user == nil && login.password == nil
+        {
+            guard let remedy = try withheldLoginRemedy(of: family, defaults) else { continue }
+            defaults = defaults.ignoring([family + "USER", family + "PASSWORD"].contains)
+            defaults.withheldLoginRemedy = defaults.withheldLoginRemedy ?? remedy
+        }
+        return defaults
+    }
+
+    private func defaultsBesideProfile(
+        _ mayBlock: Bool, _ environment: @escaping (String) -> String?
     ) throws(KVClientError) -> EnvironmentDefaults {
         let name = profile ?? environment("MARTLET_PROFILE").flatMap { $0.isEmpty ? nil : $0 }
         let defaults = EnvironmentDefaults(
@@ -43,51 +57,72 @@ extension ConnectionOptions {
         try withheldLoginRemedy(defaults) == nil ? login.identity(defaults, ask: ask) : nil
     }
 
-    /// Nil unless a password from the profile or the variables is withheld, because an endpoint may be
-    /// another cluster's. It goes only to the endpoints that are set beside it, or over TLS that the CA
-    /// beside it verifies.
+    /// Nil unless the client has no login because its password may be another cluster's.
     func withheldLoginRemedy(_ defaults: EnvironmentDefaults) throws(KVClientError) -> String? {
-        guard let password = login.passwordSetting(defaults) else { return nil }
-        let tls: KVClientTLS = try tls(defaults)
-        let given: [Endpoint] = try endpointList(defaults)
-        func beside(_ flag: String) -> EnvironmentDefaults.Setting? {
-            guard !password.isInProfile else { return defaults.profile?[flag] }
-            let family: Substring = password.source.prefix { $0 != "_" }
-            return defaults.variables(setting: flag).first { $0.source.hasPrefix(family) }
-                ?? defaults[flag]
+        guard let password = login.passwordSetting(defaults) else {
+            return defaults.withheldLoginRemedy
         }
-        let ownCA: String? = beside("cacert")?.text
+        guard password.isInProfile, let saved = defaults.profile else { return nil }
         var own: [Endpoint] = []
-        if !password.isInProfile, defaults.variables(setting: "endpoints").isEmpty {
-            return nil
-        } else if let listed = beside("endpoints") {
+        if let listed = saved["endpoints"] {
             own = try Self.list(listed.text, from: listed.source)
-            // Both families of variables may list members of one cluster.
-            for other in defaults.variables(setting: "endpoints")
-            where try Self.overlap(listed, other) && !password.isInProfile {
-                own += try Self.list(other.text, from: other.source)
-            }
-        } else if ownCA == nil {
+        } else if saved["cacert"] == nil {
             // A profile with only a login belongs to the endpoints that are set beside it.
-            own = profile == nil ? try Self.defaultList(defaults) : given
+            own = profile == nil ? try Self.defaultList(defaults) : try endpointList(defaults)
         }
-        let isCAOwn: Bool = ownCA != nil && tls.caFile == ownCA && !tls.skipsVerification
-        let foreign: Endpoint? = given.first { endpoint in
-            let usesTLS = endpoint.usesTLS(with: tls)
-            let isOwn = own.contains {
+        return try foreignEndpoint(to: own, ca: saved["cacert"], defaults).map {
+            "the password in \(saved.path) was not sent, because \($0) is neither one of that "
+                + "profile's endpoints nor verified by its CA; add it to the profile, or pass --user"
+        }
+    }
+
+    /// The same for the password of one family of variables. Without endpoints of its own it has those of
+    /// the other family, and without those it goes anywhere.
+    private func withheldLoginRemedy(of family: String, _ defaults: EnvironmentDefaults)
+        throws(KVClientError) -> String?
+    {
+        func own(_ flag: String) -> EnvironmentDefaults.Setting? {
+            defaults.variables(setting: flag).first { $0.source.hasPrefix(family) }
+        }
+        let lists: [EnvironmentDefaults.Setting] = defaults.variables(setting: "endpoints")
+        guard
+            let password = own("password")
+                ?? own("user").flatMap({ $0.text.contains(":") ? $0 : nil }),
+            let listed = own("endpoints") ?? lists.first
+        else { return nil }
+        // Both families may list members of one cluster.
+        var members: [Endpoint] = []
+        for list in lists where try Self.overlap(listed, list) {
+            members += try Self.list(list.text, from: list.source)
+        }
+        // A CA from elsewhere may be another cluster's, if any setting names one.
+        var ca: EnvironmentDefaults.Setting? = own("cacert") ?? defaults["cacert"]
+        for list in lists + [defaults.profile?["endpoints"]].compactMap(\.self)
+        where try !Self.overlap(listed, list) {
+            ca = own("cacert")
+        }
+        return try foreignEndpoint(to: members, ca: ca, defaults)
+            .map {
+                "the password in \(password.source) was not sent, because \($0) is neither in \(listed.source) "
+                    + "nor verified by the CA that is set beside it. If it is a member of that cluster, add it "
+                    + "there, or pass --user"
+            }
+    }
+
+    /// A password goes only to the endpoints that are set beside it, or over TLS that the CA beside it
+    /// verifies. Returns a configured endpoint that is neither.
+    private func foreignEndpoint(
+        to own: [Endpoint], ca: EnvironmentDefaults.Setting?, _ defaults: EnvironmentDefaults
+    ) throws(KVClientError) -> Endpoint? {
+        let tls: KVClientTLS = try tls(defaults)
+        let isCAOwn: Bool = ca != nil && tls.caFile == ca?.text && !tls.skipsVerification
+        return try endpointList(defaults).first { endpoint in
+            let usesTLS: Bool = endpoint.usesTLS(with: tls)
+            let isOwn: Bool = own.contains {
                 $0.hasAddress(of: endpoint) && (usesTLS || !$0.usesTLS(with: tls))
             }
             return !isOwn && !(usesTLS && isCAOwn)
         }
-        guard let foreign else { return nil }
-        guard password.isInProfile, let path = defaults.profile?.path else {
-            let list: String = beside("endpoints")?.source ?? ""
-            return
-                "the password in \(password.source) was not sent, because \(foreign) is neither in "
-                + "\(list) nor verified by the CA that is set beside it; add it to \(list), or pass --user"
-        }
-        return "the password in \(path) was not sent, because \(foreign) is neither one of that "
-            + "profile's endpoints nor verified by its CA; add it to the profile, or pass --user"
     }
 
     private static func overlap(

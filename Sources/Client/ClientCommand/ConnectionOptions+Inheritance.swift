@@ -23,7 +23,10 @@ extension ConnectionOptions {
             caFile: caFile, certificateFile: certificateFile, keyFile: keyFile,
             skipsVerification: skipsVerification)
         guard !endpoints.isEmpty || profile != nil || tls != KVClientTLS() else { return [:] }
-        let defaults: EnvironmentDefaults = try environmentDefaults(
+        var withoutLogin: ConnectionOptions = self
+        withoutLogin.login.user = nil
+        withoutLogin.login.password = nil
+        let defaults: EnvironmentDefaults = try withoutLogin.environmentDefaults(
             mayBlock: false, environment: environment)
         var changes = VariableChanges(environment: environment)
         changes.remove(Profile.flags, where: defaults.ignores)
@@ -35,13 +38,10 @@ extension ConnectionOptions {
             changes.values["MARTLET_PROFILE"] =
                 profile.contains("/") ? Self.absolute(profile) : profile
         }
-        var withoutLogin: ConnectionOptions = self
-        withoutLogin.login.user = nil
-        withoutLogin.login.password = nil
         // The command would take the inherited endpoints for those that such a password belongs to.
         if try withoutLogin.withheldLoginRemedy(defaults) != nil || isPipe {
             changes.remove(["user", "password"])
-            if isPipe || defaults.profile?.holdsPassword == true {
+            if isPipe || defaults.profile?["user"] != nil {
                 changes.values["MARTLET_PROFILE"] = "/dev/null"
                 tls = try self.tls(defaults)
             }

@@ -11,12 +11,15 @@ package struct EnvironmentDefaults {
         var isInProfile = false
     }
 
-    private static let prefixes = ["MARTLET_", "ETCDCTL_"]
+    /// Of the two families of variables.
+    static let prefixes: [String] = ["MARTLET_", "ETCDCTL_"]
 
     private let environment: (String) -> String?
     let profile: Profile?
     /// Whether a variable belongs to another cluster than the chosen one.
     private(set) var ignores: (_ variable: String) -> Bool = { _ in false }
+    /// Why the login of a family is ignored.
+    var withheldLoginRemedy: String?
 
     package init(environment: @escaping (String) -> String?, profile: Profile? = nil) {
         self.environment = environment
@@ -38,7 +41,7 @@ package struct EnvironmentDefaults {
     /// These defaults without some variables.
     func ignoring(_ isIgnored: @escaping (_ variable: String) -> Bool) -> EnvironmentDefaults {
         var defaults: EnvironmentDefaults = self
-        defaults.ignores = isIgnored
+        defaults.ignores = { [ignores] in ignores($0) || isIgnored($0) }
         return defaults
     }
 

@@ -57,11 +57,10 @@ extension HistoryCommand {
             }
         }
 
-        /// Refuses a name that selects nothing, because the secret that it was meant for would stay.
         func check(_ session: ChangeSession) async throws {
             for selection in try selections() {
                 try await session.checkIsOneDirectory(selection.range, reach: .past)
-                if !allowEmpty { try await session.checkHasHadKeys(selection) }
+                try await session.checkHasHadKeys(selection, allowsEmpty: allowEmpty)
             }
         }
 

@@ -41,7 +41,7 @@ scenario() {
     job review review 1
     printed review 'failed validation'
     commit 4
-    touch config/many{1..200}
+    for part in 1 2 3 4; do seq 100000 >"config/many$part"; done
     job review review 1
     printed review 'cannot be atomic'
     rm config/many*

@@ -529,9 +529,10 @@ extension ReleasedDataTests {
             "cluster/released_records.py", ["pending_fence", PythonScript.programs])
     }
 
-    @Test("every flag and subcommand still exists", .needs(.python3))
+    @Test("every flag and subcommand exists, unless the changelog removes it", .needs(.python3))
     func options() throws {
         let directory = ProcessCluster.program("kvctl").deletingLastPathComponent().path
-        try expectMatch(["options", directory, path("1d0bbdcc/options.txt")])
+        let removed = ["kvctl undo --resume"]
+        try expectMatch(["options", directory, path("1d0bbdcc/options.txt")] + removed)
     }
 }

@@ -54,8 +54,8 @@ struct KvctlUserTests {
             #expect(try kvctl(cluster, ["user", "add", "\(name):x"]).code == 0)
             #expect(try kvctl(cluster, ["role", "add", name]).code == 0)
         }
-        #expect(
-            try kvctl(cluster, ["role", "grant-permission", "one", "read", "a", "b"]).code == 0)
+        let grant = ["role", "grant-permission", "one", "read", "a", "b", "--range"]
+        #expect(try kvctl(cluster, grant).code == 0)
         #expect(try kvctl(cluster, ["user", "grant-role", "one", "one"]).code == 0)
         for arguments in [
             ["user", "list"], ["role", "list"], ["user", "get", "one"], ["role", "get", "one"],

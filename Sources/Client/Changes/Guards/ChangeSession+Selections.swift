@@ -21,64 +21,63 @@ extension ChangeSession {
         case future
     }
 
-    /// Refuses a prefix such as `/shop` that matches keys in both `/shop/` and `/shop-admin/`. A prefix
-    /// that ends in punctuation is taken as deliberate. A user who may not read the keys passes.
+    /// Refuses a prefix such as `/shop` that matches keys beside `/shop/`, such as `/shop-admin/token`. A
+    /// command that reaches only present keys may still match such keys alone, as `/job` does `/job1` and
+    /// `/job2`. A prefix that ends in punctuation is deliberate. A user who may not read the keys passes.
     package func checkIsOneDirectory(_ range: KeyRange, reach: Reach = .present) async throws {
         guard case .prefix(let prefix) = range, case let directory = DirectoryPrefix(prefix),
             directory.hasAddedSlash
         else { return }
         let beside: [KeyRange] = KeyRange.range(prefix + [0], range.end).removing(
             prefix: directory.bytes)
-        let found: [Data?]
+        let neighbor: Data
         do throws(KVClientError) {
-            found = try await firstKeys(in: [.prefix(directory.bytes)] + beside, reach)
+            if reach == .present, try await firstKey(in: [.prefix(directory.bytes)], reach) == nil {
+                return
+            }
+            guard let found = try await firstKey(in: beside, reach) else { return }
+            neighbor = found
         } catch {
             guard error.kind == .refused(.permissionDenied) else { throw error }
             return
         }
-        // In `/shop-admin`, but not in `/shop1`, the prefix is a whole name that may yet get keys.
-        let neighbor: Data? = found.dropFirst().compactMap(\.self).first { key in
-            found[0] != nil
-                || reach == .future
-                    && !DirectoryPrefix(Array(key.prefix(prefix.count + 1))).hasAddedSlash
-        }
-        guard let neighbor else { return }
+        let others: String =
+            reach == .future
+            ? "for all keys with that prefix, write \(prefix.quoted) \(range.end.quoted) --range"
+            : "name any other key or directory on its own"
         throw ChangeError(
             .selection,
-            "the prefix \(prefix.quoted) matches \(neighbor.quoted) besides the keys under "
+            "the prefix \(prefix.quoted) matches \(neighbor.quoted), which is not under "
                 + "\(directory.bytes.quoted), so nothing was changed. For that directory, write "
-                + "\(directory.bytes.quoted); name any other in a command of its own, such as with the "
-                + "prefix \(neighbor.prefix(prefix.count + 1).quoted)")
+                + "\(directory.bytes.quoted); \(others)")
     }
 
-    private func firstKeys(in ranges: [KeyRange], _ reach: Reach) async throws(KVClientError)
-        -> [Data?]
+    private func firstKey(in ranges: [KeyRange], _ reach: Reach) async throws(KVClientError)
+        -> Data?
     {
-        let reads: [KVTransaction.Operation] = ranges.map { range in
-            .get(range) {
-                $0.keysOnly = true
-                $0.limit = 1
-            }
+        for range in ranges {
+            var request: Etcd.RangeRequest = .keys(range)
+            request.keysOnly = true
+            request.limit = 1
+            if let present = try await store.range(request).kvs.first { return present.key }
         }
-        var keys: [Data?] = try await store.commit(
-            KVTransaction(then: reads).request, revertedWith: nil
-        )
-        .responses.map { $0.responseRange.kvs.first?.key }
-        for index in keys.indices where reach == .past && keys[index] == nil {
-            var log = ChangeLog(store, ranges: [ranges[index]], keysOnly: true)
-            keys[index] = try await log.nextRevision()?.first?.kv.key
+        guard reach == .past else { return nil }
+        var log = ChangeLog(store, ranges: ranges, keysOnly: true)
+        if let retained = try await log.nextRevision()?.first { return retained.kv.key }
+        for range in ranges {
+            if let event = try await store.history(of: range).events.first { return event.kv.key }
         }
-        return keys
+        return nil
     }
 
-    /// Refuses the purge of keys that neither exist nor have left a trace in a history.
-    package func checkHasHadKeys(_ selection: Selection) async throws {
+    /// Refuses the purge of keys that neither exist nor have left a trace in a history, because the secret
+    /// that it was meant for would stay.
+    package func checkHasHadKeys(_ selection: Selection, allowsEmpty: Bool) async throws {
         let ranges: [KeyRange] = [selection.range, Rollout.valueRange(selection.range)]
-        var log = ChangeLog(store, ranges: ranges, keysOnly: true)
-        guard try await log.nextRevision() == nil else { return }
-        for range in ranges where try await !store.history(of: range).events.isEmpty { return }
+        guard try await firstKey(in: ranges, .past) == nil else { return }
         let hint: String? = await SlashHint(store, includesHistory: true).hint(
             forRange: selection.range)
+        guard !allowsEmpty else { return note(hint: hint) }
         throw ChangeError(
             .selection,
             "nothing was purged: "

@@ -92,7 +92,7 @@ def main():
         old, new = json.loads(record), state(int(target))
         wrong = [part for part in old if part not in ignored and not within(old[part], new[part])]
     else:
-        wrong = list(missing_options(target, record))
+        wrong = sorted(set(missing_options(target, record)) ^ set(ignored))
     sys.exit(", ".join(wrong) or 0)
 
 

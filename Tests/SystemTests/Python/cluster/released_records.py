@@ -39,17 +39,21 @@ def count(martlet: Martlet, prefix: str) -> int:
 
 
 def identities(martlet: Martlet) -> None:
+    def follow(advice: str, key: str) -> None:
+        refusal = martlet.kvctl(ROOT, "undo", key, "--yes", check=False).stderr
+        [line] = [line for line in refusal.splitlines() if line.startswith(advice)]
+        martlet.kvctl(*shlex.split(line.partition(": kvctl ")[2]), "--yes", ROOT)
+
     start_single(martlet, RELEASE_0_7)
     assert count(martlet, "shelf/") == 64
-    assert "resuming" in martlet.kvctl(ROOT, "undo", "shelf", "--yes").stderr
+    follow("To finish that undo", "shelf")
     assert count(martlet, "shelf/") == 140
     # The three batches of one import are in the snapshot, and those of the other in the log.
     for prefix, middle_batch in ("stock/", "603"), ("price/", "610"):
         assert count(martlet, prefix) == 130
         martlet.kvctl(ROOT, "undo", "--revision", middle_batch, "--yes")
         assert count(martlet, prefix) == 0
-    # A finished undo is a change like any other.
-    martlet.kvctl(ROOT, "undo", "note/text", "--yes")
+    follow("To take it back", "note/text")
     assert martlet.kvctl(ROOT, "get", "note/text", "--raw").stdout == "second"
 
 

@@ -55,7 +55,8 @@ def placeholders(martlet: Martlet) -> None:
 
     def expect(expected: str, keys: dict[str, str], variables: str = "", *flags: str) -> None:
         result = run(keys, variables, *flags)
-        assert result.returncode == 0 and sorted(result.stdout.split()) == sorted(expected.split()), (keys, result)
+        wanted = f"{expected} MARTLET_ENDPOINTS={martlet.endpoint}".split()
+        assert result.returncode == 0 and sorted(result.stdout.split()) == sorted(wanted), (keys, result)
 
     base = "b/application.yml"
     for value, seen in {"${A_B:x:1}": "x:1", "${a.b:}": "", "${C:${A_B:1}}": "${C:1}", "x${A_B:${C}}": "x${C}",
@@ -68,7 +69,7 @@ def placeholders(martlet: Martlet) -> None:
     for key in "a/.env", "b/.env":
         expect("MAX_SIZE=3", {base: "maxSize: ${MAX_SIZE:1}", key: "MAX_SIZE=3"})
     result = run({base: "a.b: ${A_B}"})
-    assert not result.stdout and "nothing sets A_B" in result.stderr, result
+    assert "A_B" not in result.stdout and "nothing sets A_B" in result.stderr, result
 
     def choosing(setting: str) -> dict[str, str]:
         profiles = {f"b/application-{name}.yml": f"db: {name}" for name in ("dev", "prod")}
