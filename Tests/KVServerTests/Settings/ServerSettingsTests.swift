@@ -79,11 +79,11 @@ struct ServerSettingsTests {
         arguments: [
             ["--name", "a"], ["-name", "a"], ["--name=a"], ["-name=a"], ["--name=b", "--name=a"],
             ["--pre-vote", "--name", "a"], ["--pre-vote=false", "--name=a"],
-            ["--enable-v2=T", "--name=a"], ["--max-txn-ops=0x80", "-name", "a"],
+            ["--enable-v2=T", "--name=a"], ["--max-txn-ops=0x2710", "-name", "a"],
         ])
     func spellings(arguments: [String]) throws {
         let configuration = try configuration(arguments)
-        #expect(configuration.name == "a" && configuration.replica.maxTxnOperations == 128)
+        #expect(configuration.name == "a" && configuration.replica.maxTxnOperations == 10_000)
     }
 
     @Test("an unknown or malformed flag is rejected with a suggestion")

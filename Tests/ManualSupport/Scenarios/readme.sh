@@ -16,8 +16,11 @@ normalized() {
 replay() {
     local code=0 question
     block transcript | awk -v step="$1" '/^\$ / { count++ } count == step' >step
-    NO_COLOR=1 command script -qec "$(sed -n '1s/^\$ //p' step) 2>logs/replay-errors" \
-        /dev/null <<<y >logs/replay || code=$?
+    # kvctl asks only if its standard error is a terminal too, so an outer `script` provides a second one.
+    # shellcheck disable=SC2016
+    NO_COLOR=1 STEP=$(sed -n '1s/^\$ //p' step) command script -qec \
+        'errors=$(tty); echo y | script -qec "$STEP 2>$errors" /dev/null >logs/replay' \
+        /dev/null </dev/null >logs/replay-errors || code=$?
     sed -i 's/\r$//; /^y$/d' logs/replay
     question=$(sed -n 's/ y$//p' step)
     [ "$question" = "$(grep -o '^.* \[y/N\]' logs/replay-errors)" ] &&

@@ -157,7 +157,8 @@ struct FullDiskTests {
         let export = try run(
             ProcessCluster.program("kvctl").path,
             ["snapshot", "export", backup + ".db", "--endpoints", cluster.endpoints])
-        #expect(export.output.hasSuffix(": \(written) keys\n"), "\(export)")
+        let keys = written == 1 ? "1 key" : "\(written) keys"
+        #expect(export.output.hasSuffix(": \(keys)\n"), "\(export)")
         try disk.makeRoom()
         try await eventually("\(cluster.log(0))") {
             (try? await client.put("load/last", bytes: [1])) != nil

@@ -34,7 +34,7 @@ class Store(Martlet):
 
     def enable_authentication(self) -> None:
         for command in ("user add root:root", "user add app:app", "role add app", "user grant-role app app",
-                        "role grant-permission app readwrite / --from-key", "auth enable"):
+                        "role grant-permission app readwrite / --from-key --all", "auth enable"):
             self.root(*command.split())
 
     def rebuild(self) -> None:
