@@ -54,6 +54,8 @@ struct ClusterChoiceTests {
             "--endpoints https://new:1 --insecure-skip-tls-verify", "new", nil),
         Case(job, "--profile test", "test", nil),
         Case(job, "--profile prod", "prod", "set"),
+        Case(both, "--profile prod", "prod", "set"),
+        Case(job, "--profile prod --endpoints http://test:1", "test", nil),
         Case("ETCDCTL_ENDPOINTS=prod:1 ETCDCTL_USER=a:set", "--endpoints test:1", "test", nil),
         Case(
             "MARTLET_ENDPOINTS=test:1 ETCDCTL_ENDPOINTS=prod:1 ETCDCTL_USER=a:set",
@@ -119,6 +121,14 @@ struct ClusterChoiceTests {
             #expect(child.hosts == parent.hosts && child.password == parent.password)
             #expect(child.inherited == parent.inherited)
             #expect(try choose("--endpoints own:1", parent.inherited).hosts == ["own"])
+        }
+    }
+
+    @Test("the chosen cluster gets neither the password nor the CA of the other family")
+    func otherFamily() throws {
+        try withProfiles(Self.both + " MARTLET_CACERT=DIR/ca.pem") { environment in
+            let parent = try choose("--endpoints test:1 --user b", environment)
+            #expect(parent.password == "theirs" && parent.inherited["MARTLET_CACERT"] == nil)
         }
     }
 

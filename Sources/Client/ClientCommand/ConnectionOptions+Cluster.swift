@@ -28,11 +28,17 @@ extension ConnectionOptions {
             profile: try Profile.load(name, mayBlock: mayBlock, environment: environment))
         var sources = defaults.variables(setting: "endpoints")
         let listed = name == nil ? nil : defaults.profile?["endpoints"]
-        if profile != nil, let listed {
-            // Beside another cluster's endpoints, the variables hold that cluster's credentials.
-            let isForeign = sources.contains { (try? Self.overlap($0, listed)) != true }
-            let names = Set(sources.map(\.source))
-            return defaults.ignoring { isForeign || names.contains($0) }
+        if let chosen = chosenList(among: sources, orInProfile: listed) {
+            // Beside another cluster's endpoints, a family holds that cluster's credentials.
+            let foreign: [String] = EnvironmentDefaults.prefixes.filter { family in
+                let own = sources.first { $0.source.hasPrefix(family) } ?? sources.first
+                return own.map { (try? Self.overlap($0, chosen)) != true } ?? false
+            }
+            // Beside `--endpoints`, the lists remain, because they say where a password belongs.
+            let lists: Set<String> = Set(sources.map(\.source))
+            return defaults.ignoring { [endpoints] in
+                lists.contains($0) ? endpoints.isEmpty : foreign.contains(where: $0.hasPrefix)
+            }
         }
         guard endpoints.isEmpty else { return defaults }
         let choice: String = Self.choice(sources.first?.text ?? "", beside: name)
@@ -47,6 +53,20 @@ extension ConnectionOptions {
                 remedy: "unset one of these variables, or pass --endpoints or --profile")
         }
         return defaults
+    }
+
+    /// The configured list of endpoints that `--profile` or `--endpoints` chooses, if any.
+    private func chosenList(
+        among variables: [EnvironmentDefaults.Setting],
+        orInProfile listed: EnvironmentDefaults.Setting?
+    ) -> EnvironmentDefaults.Setting? {
+        if profile != nil, let listed { return listed }
+        guard !endpoints.isEmpty else { return nil }
+        let flag = EnvironmentDefaults.Setting(
+            source: "--endpoints", text: endpoints.joined(separator: ","))
+        return (variables + [listed].compactMap(\.self)).first {
+            (try? Self.overlap(flag, $0)) == true
+        }
     }
 
     /// The credentials for the configured endpoints; nil without a user.
