@@ -73,6 +73,24 @@ struct ErasureTests {
         #expect(try cluster.nodes.allSatisfy { try claim($0) >= revision && !hasSecret($0) })
     }
 
+    @Test("an erasure keeps the entries for peers until one snapshot covers all that it removes")
+    func oneStep() throws {
+        let (cluster, leader) = try cluster(size: 3)
+        let node = cluster.nodes[leader]
+        let revision = try purge(cluster, on: leader)
+        cluster.snapshotMicroseconds = 500_000
+        write(70, to: cluster, on: leader)
+        try #require(node.snapshotCount == 1)
+        compact(cluster, to: revision, on: leader)
+        cluster.run(microseconds: 700_000)
+        let covered = node.running!.replica.snapshotIndex
+        try #require(covered > 10 && node.snapshotCount == 2)
+        let kept = node.running!.replica.position(at: covered - 10)
+        #expect(kept != nil)
+        cluster.run(microseconds: 2_000_000)
+        #expect(try claim(node) >= revision && !hasSecret(node))
+    }
+
     @Test(
         "a purge outlasts a snapshot and a restart, also without its record",
         arguments: [true, false])

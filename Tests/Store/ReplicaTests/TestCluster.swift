@@ -86,6 +86,8 @@ final class TestCluster {
     var streamMicroseconds: Microseconds = 5_000
     /// How long a job for another thread takes.
     var jobMicroseconds: Microseconds = 3_000
+    /// The time that it takes to write a snapshot.
+    var snapshotMicroseconds: Microseconds = 3_000
     private(set) var streamCount = 0
     private(set) var cancelledStreamCount: Int = 0
     /// The error with which the next snapshot fails.
@@ -243,7 +245,8 @@ final class TestCluster {
         case .watchFailed(let stream, let error): watchErrors[stream] = error
         case .writeSnapshot(let job):
             node.snapshotCount += 1
-            schedule(.snapshot(node: position, boot: node.boot, job), at: now + 3_000)
+            schedule(
+                .snapshot(node: position, boot: node.boot, job), at: now + snapshotMicroseconds)
         case .runStoreJob(let job):
             schedule(.job(node: position, boot: node.boot, job), at: now + jobMicroseconds)
         case .sendSnapshot(let to, let file, let term):

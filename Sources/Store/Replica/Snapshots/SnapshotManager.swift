@@ -253,8 +253,7 @@ struct SnapshotManager: ~Copyable {
     mutating func compactLog(_ node: inout NodeState) {
         var through = node.core.snapshot.position.index
         var bytes = 0
-        let retained = Self.mustFreeSegments(node) ? 0 : node.settings.retainedEntries
-        for _ in 0..<retained where through >= node.core.firstIndex {
+        for _ in 0..<node.settings.retainedEntries where through >= node.core.firstIndex {
             bytes += node.core.byteCount(at: through)
             if bytes > node.settings.retainedBytes {
                 Bound.retainedBytes.reached()
@@ -263,7 +262,7 @@ struct SnapshotManager: ~Copyable {
             through -= 1
         }
         if through >= node.core.firstIndex { Bound.retainedEntries.reached() }
-        through = compactionLimit(upTo: through, node)
+        through = max(compactionLimit(upTo: through, node), Self.lastEntryToFree(node))
         guard through >= node.core.firstIndex, let position = node.core.position(at: through) else {
             return
         }
@@ -274,12 +273,20 @@ struct SnapshotManager: ~Copyable {
 
     /// Gives up the retained entries if they keep a condemned segment in the log.
     mutating func compactCondemnedLog(_ node: inout NodeState) {
-        if node.log.lastCondemnedEntry != nil { compactLog(&node) }
+        guard node.log.lastCondemnedEntry != nil else { return }
+        if Self.lastEntryToFree(node) >= node.core.firstIndex { compactLog(&node) }
     }
 
-    /// On a full disk or with a condemned segment, that matters more than entries for followers.
-    private static func mustFreeSegments(_ node: borrowing NodeState) -> Bool {
-        node.log.isDiskFull || node.log.lastCondemnedEntry != nil
+    /// Freeing a full disk or a condemned segment matters more than entries for followers.
+    ///
+    /// An erasure discards its entries in one step, once a snapshot covers them all. Each earlier step
+    /// would cost a lagging peer another transfer. A repair cannot wait, because they may be unreadable.
+    private static func lastEntryToFree(_ node: borrowing NodeState) -> LogIndex {
+        let covered: LogIndex = node.core.snapshot.position.index
+        if node.log.isDiskFull { return covered }
+        guard let last = node.log.lastCondemnedEntry else { return 0 }
+        if node.isRepairing { return min(last, covered) }
+        return last <= covered && !node.log.isLeavingSegment ? last : 0
     }
 
     /// Returns how far the log can be compacted, so that no peer needs a second snapshot.
@@ -290,9 +297,9 @@ struct SnapshotManager: ~Copyable {
         -> LogIndex
     {
         var kept: [MemberID: LogIndex] = [:]
-        for (peer, match) in node.core.peerMatches where !Self.mustFreeSegments(node) {
+        for (peer, match) in node.core.peerMatches {
             guard let held = transfers.catchingUp[peer].map({ max($0, match) }),
-                held < node.core.snapshot.position.index, held + 1 >= node.core.firstIndex
+                match < node.core.snapshot.position.index, held + 1 >= node.core.firstIndex
             else { continue }
             var bytes: Int = 0
             for entry in held..<max(held, index) { bytes += node.core.byteCount(at: entry + 1) }
