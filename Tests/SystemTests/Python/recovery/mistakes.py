@@ -24,8 +24,9 @@ def refusal(martlet, line):
     return result.stderr
 
 
-def diagnosis(martlet, text, *flags):
+def diagnosis(martlet, text, *flags, before=lambda: None):
     def report():
+        before()
         Path("doctor.log").write_text(output := martlet.kvctl("doctor", *flags, check=False).stdout)
         return text in output and output
     assert (output := wait_for(report)), text
@@ -146,11 +147,15 @@ def refusing_member(programs):
         martlet.kvctl("auth", "enable")
         login = "--user=root:secret"
         with contextlib.ExitStack() as links:
-            for _ in range(200):
+            def connect():
                 link = links.enter_context(socket.create_connection((HOST, martlet.members["n3"].port)))
                 link.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
+
+            for _ in range(200):
+                connect()
             assert "n3 is still running" in refusal(martlet, f"member replace n3 {login}")
-            report = diagnosis(martlet, "connection limit", login)
+            # Each file or link that the member has closed since makes room for one more client.
+            report = diagnosis(martlet, "connection limit", login, before=connect)
             assert "TLS" not in report and "replace n3" not in report, report
         martlet.kill("n3")
         diagnosis(martlet, f"Scripts/cluster.sh start 3 --dir {martlet.directory}", login)
