@@ -36,7 +36,12 @@ struct ClusterChoiceTests {
         Case(both, "--endpoints test:1", "test", "theirs"),
         Case(both, "--endpoints other:1", "other", nil),
         Case(both + " MARTLET_CACERT=DIR/ca.pem", "--endpoints https://prod:1", "prod", "set"),
-        Case(job + " ETCDCTL_CACERT=DIR/ca.pem", "--endpoints https://new:1", "new", "set"),
+        Case(job + " ETCDCTL_CACERT=DIR/ca.pem", "--endpoints https://new:1", "new", nil),
+        Case(job + " ETCDCTL_CACERT=DIR/ca.pem", "--endpoints https://prod:1", "prod", "set"),
+        Case(
+            "ETCDCTL_ENDPOINTS=prod:1 ETCDCTL_CACERT=DIR/ca.pem MARTLET_USER=a:set",
+            "--endpoints https://new:1", "new", "set"),
+        Case(job + " ETCDCTL_ENDPOINTS=http://prod:1", "--endpoints http://prod:1", "prod", nil),
         Case(
             "MARTLET_PROFILE=prod ETCDCTL_ENDPOINTS=test:1 ETCDCTL_USER=b:theirs",
             "--endpoints https://prod:1", "prod", "saved"),
@@ -96,12 +101,11 @@ struct ClusterChoiceTests {
         -> (hosts: [String], password: String?, inherited: [String: String])
     {
         let options = try ConnectionOptions.parse(flags.split(separator: " ").map(String.init))
-        let defaults = try options.environmentDefaults { environment[$0] }
+        let loaded = try options.loadDefaults { environment[$0] }
+        let defaults = try options.applicable(loaded)
         let endpoints = try options.endpointList(defaults)
         var inherited = environment
-        for (name, value) in try options.inheritedVariables(
-            for: endpoints, environment: { environment[$0] })
-        {
+        for (name, value) in try options.inheritedVariables(loaded) {
             inherited[name] = value
         }
         return (endpoints.map(\.host), try options.user(defaults)?.password, inherited)
@@ -138,6 +142,18 @@ struct ClusterChoiceTests {
             let parent = try choose("--endpoints http://test:1 --user b:typed", environment)
             #expect(parent.password == "typed" && !parent.inherited.values.contains("typed"))
             #expect(try choose("", parent.inherited).password == nil)
+        }
+    }
+
+    @Test("a file from a flag replaces the variable's, and its links are not resolved")
+    func files() throws {
+        try withProfiles("MARTLET_CACERT=DIR/ca.pem LINK=DIR/link.pem") { environment in
+            let link = try #require(environment["LINK"])
+            try FileManager.default.createSymbolicLink(atPath: link, withDestinationPath: "ca.pem")
+            for file in [link, "/dev/fd/63"] {
+                #expect(
+                    try choose("--cacert \(file)", environment).inherited["MARTLET_CACERT"] == file)
+            }
         }
     }
 

@@ -84,7 +84,7 @@ import Testing
     func savedPassword(text: String, flags: String, isSent: Bool) throws {
         let options = try ConnectionOptions.parse(flags.split(separator: " ").map(String.init))
         for login in ["user: bob\npassword: bobs", "user: bob:bobs"] {
-            let user = try options.user(settings(text + "\n" + login))
+            let user = try options.user(options.applicable(settings(text + "\n" + login)))
             #expect(user == (isSent ? KVClientUser(name: "bob", password: "bobs") : nil))
         }
     }

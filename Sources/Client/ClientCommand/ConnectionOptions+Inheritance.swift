@@ -14,11 +14,10 @@ extension ConnectionOptions {
     /// The changes to the environment that have the effect of these flags. Nil removes a variable. A login
     /// from flags is not passed on, and one for another cluster is removed.
     ///
-    /// - Parameter used: the endpoints that these options have resolved to.
-    package func inheritedVariables(
-        for used: [Endpoint],
-        environment: @escaping (String) -> String? = EnvironmentDefaults.environment
-    ) throws(KVClientError) -> [String: String?] {
+    /// - Parameter loaded: the result of `loadDefaults`.
+    package func inheritedVariables(_ loaded: EnvironmentDefaults) throws(KVClientError)
+        -> [String: String?]
+    {
         var tls = KVClientTLS(
             caFile: caFile, certificateFile: certificateFile, keyFile: keyFile,
             skipsVerification: skipsVerification)
@@ -26,41 +25,47 @@ extension ConnectionOptions {
         var withoutLogin: ConnectionOptions = self
         withoutLogin.login.user = nil
         withoutLogin.login.password = nil
-        let defaults: EnvironmentDefaults = try withoutLogin.environmentDefaults(
-            mayBlock: false, environment: environment)
-        var changes = VariableChanges(environment: environment)
-        changes.remove(Profile.flags, where: defaults.ignores)
-        let isReplaced: Bool =
-            changes.values["MARTLET_ENDPOINTS"] != nil || changes.values["ETCDCTL_ENDPOINTS"] != nil
-        // A pipe can be read only once.
-        let isPipe: Bool = profile != nil && defaults.profile == nil
+        let defaults: EnvironmentDefaults = try withoutLogin.applicable(loaded)
+        var changes = VariableChanges(environment: loaded.environment)
+        for name in loaded.variables.subtracting(defaults.variables) {
+            changes.values.updateValue(nil, forKey: name)
+        }
         if let profile {
             changes.values["MARTLET_PROFILE"] =
                 profile.contains("/") ? Self.absolute(profile) : profile
         }
-        // The command would take the inherited endpoints for those that such a password belongs to.
-        if try withoutLogin.withheldLoginRemedy(defaults) != nil || isPipe {
-            changes.remove(["user", "password"])
-            if isPipe || defaults.profile?["user"] != nil {
-                changes.values["MARTLET_PROFILE"] = "/dev/null"
-                tls = try self.tls(defaults)
-            }
+        // A pipe can be read only once. And the command would take the inherited endpoints for those
+        // that a withheld password belongs to.
+        let isPipe: Bool = loaded.profile?.isRegularFile == false
+        let hasWithheldUser: Bool =
+            defaults.withheldLoginRemedy != nil && loaded.profile?["user"] != nil
+        if isPipe || defaults.withheldLoginRemedy != nil { changes.remove(["user", "password"]) }
+        if isPipe || hasWithheldUser {
+            changes.values["MARTLET_PROFILE"] = "/dev/null"
+            tls = try self.tls(defaults)
         }
-        changes.set("cacert", to: tls.caFile.flatMap(Self.absolute))
-        changes.set("cert", to: tls.certificateFile.flatMap(Self.absolute))
-        changes.set("key", to: tls.keyFile.flatMap(Self.absolute))
+        changes.set("cacert", to: tls.caFile.map(Self.absolute))
+        changes.set("cert", to: tls.certificateFile.map(Self.absolute))
+        changes.set("key", to: tls.keyFile.map(Self.absolute))
         changes.set("insecure-skip-tls-verify", to: tls.skipsVerification ? "true" : nil)
-        guard !endpoints.isEmpty || isReplaced || isPipe else { return changes.values }
-        let list: String = used.map(\.description).joined(separator: ",")
+        let isReplaced: Bool = loaded["endpoints"]?.source != defaults["endpoints"]?.source
+        guard !endpoints.isEmpty || isReplaced || isPipe || hasWithheldUser else {
+            return changes.values
+        }
+        let list: String = try endpointList(defaults).map(\.description).joined(separator: ",")
         changes.set("endpoints", to: list)
-        if let name = changes.values["MARTLET_PROFILE"] ?? environment("MARTLET_PROFILE") {
+        if let name = changes.values["MARTLET_PROFILE"] ?? loaded.environment("MARTLET_PROFILE") {
             changes.values[Self.choiceVariable] = Self.choice(list, beside: name)
         }
         return changes.values
     }
 
-    private static func absolute(_ file: String) -> String? {
-        FileIO.realPath(file.rawBytes).map { String(rawBytes: $0) }
+    /// Links are kept, because a rotation replaces what they point to.
+    private static func absolute(_ file: String) -> String {
+        guard !file.hasPrefix("/"), let directory = FileIO.realPath(".".rawBytes) else {
+            return file
+        }
+        return "\(String(rawBytes: directory))/\(file.trimmingPrefix("./"))"
     }
 }
 
@@ -69,9 +74,8 @@ private struct VariableChanges {
     let environment: (String) -> String?
     var values: [String: String?] = [:]
 
-    mutating func remove(_ flags: [String], where isStale: (String) -> Bool = { _ in true }) {
-        for name in flags.flatMap(EnvironmentDefaults.variables(for:))
-        where environment(name) != nil && isStale(name) {
+    mutating func remove(_ flags: [String]) {
+        for name in flags.flatMap(names) where environment(name) != nil {
             values.updateValue(nil, forKey: name)
         }
     }
@@ -79,9 +83,12 @@ private struct VariableChanges {
     /// etcdctl's variable changes only if it is set, because etcdctl refuses it beside a flag.
     mutating func set(_ flag: String, to value: String?) {
         guard let value else { return }
-        for name in EnvironmentDefaults.variables(for: flag)
-        where name.hasPrefix("MARTLET_") || environment(name) != nil {
+        for name in names(flag) where name.hasPrefix("MARTLET_") || environment(name) != nil {
             values[name] = value
         }
+    }
+
+    private func names(_ flag: String) -> [String] {
+        SettingsSource.families.map { SettingsSource.variable(for: flag, in: $0) }
     }
 }

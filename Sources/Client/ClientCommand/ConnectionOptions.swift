@@ -57,16 +57,18 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
     /// Creates a client for the configured endpoints, or for members of their cluster.
     ///
     /// - Parameters:
+    ///   - loaded: the result of `loadDefaults`, if the caller needs that too.
     ///   - program: the user agent.
     ///   - reason: the reason recorded with its writes; see `KVClientConfiguration.reason`.
     ///   - author: who makes its manual changes, for a cluster without authentication.
     ///   - noCredentialsReason: why the client must not gain a user or a certificate while it runs.
     ///   - warn: learns why a changed profile is ignored, and of a choice between two clusters.
     package func makeClient(
-        endpoints: [Endpoint]? = nil, program: String, reason: String? = nil, author: String? = nil,
+        endpoints: [Endpoint]? = nil, loaded: EnvironmentDefaults? = nil, program: String,
+        reason: String? = nil, author: String? = nil,
         noCredentialsReason: String? = nil, warn: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(KVClientError) -> KVClient {
-        var configuration = try configuration(program: program)
+        var configuration = try configuration(program: program, loaded: loaded)
         let listed: [Endpoint] = configuration.endpoints
         let reloader = ProfileReloader(
             self, endpoints: listed, noCredentialsReason: noCredentialsReason, warn: warn)
@@ -80,14 +82,17 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
 
     /// The settings of a client for the configured endpoints. A caller may replace those with
     /// addresses that the cluster advertises.
-    package func configuration(program: String) throws(KVClientError) -> KVClientConfiguration {
-        let defaults: EnvironmentDefaults = try environmentDefaults()
+    package func configuration(program: String, loaded: EnvironmentDefaults? = nil)
+        throws(KVClientError) -> KVClientConfiguration
+    {
+        let defaults: EnvironmentDefaults =
+            if let loaded { try applicable(loaded) } else { try environmentDefaults() }
         var configuration = KVClientConfiguration(
             endpoints: try endpointList(defaults), dialTimeout: dialTimeout.duration,
             commandTimeout: commandTimeout.duration, userAgent: program, tls: try tls(defaults),
             user: try user(defaults))
         configuration.profileEndpoints = configuration.endpoints
-        configuration.loginRemedy = try withheldLoginRemedy(defaults)
+        configuration.loginRemedy = defaults.withheldLoginRemedy
         return configuration
     }
 
@@ -127,13 +132,10 @@ package struct ConnectionOptions: ParsableArguments, Sendable {
         if !endpoints.isEmpty {
             return try Self.list(endpoints.joined(separator: ","), from: "--endpoints")
         }
-        return try Self.defaultList(defaults)
-    }
-
-    /// The endpoints that apply without `--endpoints`.
-    static func defaultList(_ defaults: EnvironmentDefaults) throws(KVClientError) -> [Endpoint] {
-        guard let given = defaults["endpoints"] else { return try Endpoint.list(defaultEndpoints) }
-        return try list(given.text, from: given.source)
+        guard let given = defaults["endpoints"] else {
+            return try Endpoint.list(Self.defaultEndpoints)
+        }
+        return try Self.list(given.text, from: given.source)
     }
 
     /// Parses a list of endpoints. An error names the flag or variable that it came from.

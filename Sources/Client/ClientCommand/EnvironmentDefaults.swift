@@ -8,45 +8,34 @@ package struct EnvironmentDefaults {
         /// The variable or profile line that set it, for error messages.
         package let source: String
         package let text: String
-        var isInProfile = false
+        var isInProfile: Bool = false
     }
 
-    /// Of the two families of variables.
-    static let prefixes: [String] = ["MARTLET_", "ETCDCTL_"]
-
-    private let environment: (String) -> String?
+    let environment: (String) -> String?
     let profile: Profile?
-    /// Whether a variable belongs to another cluster than the chosen one.
-    private(set) var ignores: (_ variable: String) -> Bool = { _ in false }
-    /// Why the login of a family is ignored.
+    /// In the order of their precedence.
+    var sources: [SettingsSource]
+    /// Why a login has been removed from its source.
     var withheldLoginRemedy: String?
 
+    /// A family without endpoints is for the cluster of the other family.
     package init(environment: @escaping (String) -> String?, profile: Profile? = nil) {
         self.environment = environment
         self.profile = profile
+        sources = SettingsSource.families.map { .init(family: $0, environment: environment) }
+        let listed: ListedCluster? = sources.lazy.compactMap(\.cluster).first
+        for index in sources.indices { sources[index].cluster = sources[index].cluster ?? listed }
+        if let profile { sources.append(SettingsSource(profile)) }
     }
 
-    /// A flag's default, or nil. An empty variable is treated as unset, as in etcdctl.
-    package subscript(flag: String) -> Setting? { variables(setting: flag).first ?? profile?[flag] }
-
-    /// The variables that set a flag, in the order of their precedence.
-    func variables(setting flag: String) -> [Setting] {
-        Self.variables(for: flag).compactMap { name in
-            environment(name).flatMap {
-                $0.isEmpty || ignores(name) ? nil : Setting(source: name, text: $0)
-            }
-        }
+    /// A flag's default, or nil.
+    package subscript(flag: String) -> Setting? {
+        sources.lazy.compactMap { $0.settings[flag] }.first
     }
 
-    /// These defaults without some variables.
-    func ignoring(_ isIgnored: @escaping (_ variable: String) -> Bool) -> EnvironmentDefaults {
-        var defaults: EnvironmentDefaults = self
-        defaults.ignores = { [ignores] in ignores($0) || isIgnored($0) }
-        return defaults
-    }
-
-    package static func variables(for flag: String) -> [String] {
-        prefixes.map { $0 + flag.uppercased().replacing("-", with: "_") }
+    /// The names of the variables that set a flag's default.
+    var variables: Set<String> {
+        Set(sources.filter { $0.family != nil }.flatMap { $0.settings.values.map(\.source) })
     }
 
     /// Reads an environment variable.

@@ -17,6 +17,8 @@ package struct Profile {
     private static let fileExtension = ".conf"
 
     let path: String
+    /// False for a pipe, which can be read only once.
+    private(set) var isRegularFile: Bool = true
     private var lines: [String: (number: Int, text: String)] = [:]
     /// Every line as it was read, including comments.
     private var source: [String] = []
@@ -67,8 +69,9 @@ package struct Profile {
                     : "check that the user who runs this command can reach that path")
         }
         // Reading a pipe again would wait for ever.
-        guard mayBlock || status.st_mode & S_IFMT == S_IFREG else { return nil }
-        let profile: Profile
+        let isRegularFile: Bool = status.st_mode & S_IFMT == S_IFREG
+        guard mayBlock || isRegularFile else { return nil }
+        var profile: Profile
         do throws(CommandFailure) {
             profile = try Profile(
                 path: path, bytes: try FileIO.read(path), environment: environment)
@@ -87,6 +90,7 @@ package struct Profile {
                     + (status.st_uid == 0
                         ? " (for a Kubernetes Secret, set defaultMode: 0440 and fsGroup)" : ""))
         }
+        profile.isRegularFile = isRegularFile
         return profile
     }
 

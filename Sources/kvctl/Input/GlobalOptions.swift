@@ -34,15 +34,15 @@ struct GlobalOptions: ParsableArguments {
     func makeClient(
         endpoints: [Endpoint]? = nil, reason: ReasonOption? = nil
     ) throws(KVClientError) -> KVClient {
+        let loaded: EnvironmentDefaults = try connection.loadDefaults()
         let client: KVClient = try connection.makeClient(
-            endpoints: endpoints, program: "kvctl", reason: reason?.text,
+            endpoints: endpoints, loaded: loaded, program: "kvctl", reason: reason?.text,
             author: ProcessIdentity.author
         ) {
             Output.printError($0)
         }
         if ChildProcess.clusterVariables.withLock({ $0 == nil }) {
-            let variables: [String: String?] = try connection.inheritedVariables(
-                for: client.configuration.profileEndpoints ?? [])
+            let variables: [String: String?] = try connection.inheritedVariables(loaded)
             ChildProcess.clusterVariables.withLock { $0 = variables }
         }
         return client
