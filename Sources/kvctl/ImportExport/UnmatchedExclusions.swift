@@ -75,14 +75,10 @@ struct UnmatchedExclusions {
     }
 
     /// Without their prefix. Empty if some are unreadable: only `--prune` needs to read all.
-    private func destinationKeys(_ store: any KeyStore) async throws(KVClientError) -> [[UInt8]] {
-        do throws(KVClientError) {
-            return try await store.state(of: .prefix(destination), revision: 0, keysOnly: true)
-                .pairs
-                .map { Array($0.key.dropFirst(destination.count)) }
-        } catch {
-            guard error.kind == .refused(.permissionDenied) else { throw error }
-            return []
+    private func destinationKeys(_ store: any KeyStore) async throws -> [[UInt8]] {
+        let pairs: [Etcd.KeyValue]? = try await ifPermitted {
+            try await store.state(of: .prefix(destination), revision: 0, keysOnly: true).pairs
         }
+        return (pairs ?? []).map { Array($0.key.dropFirst(destination.count)) }
     }
 }

@@ -139,6 +139,8 @@ actor InProcessStore: KeyStore {
         return try respond { try write(.leaseRevoke, request.serializedBytes()) }
     }
 
+    var leaseCount: Int { store.allLeases().count }
+
     /// Ends all leases, as the passing of time would.
     func expireLeases() throws {
         for lease in store.allLeases() { _ = try leaseRevoke(lease.id) }

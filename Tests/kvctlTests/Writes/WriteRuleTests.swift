@@ -58,6 +58,7 @@ struct WriteRuleTests {
             case "reason":
                 #expect(try await bench.store.changeNote(at: before + revisions)?.reason == text)
             case "expire": try await bench.store.expireLeases()
+            case "leases": #expect("\(await bench.store.leaseCount)" == text)
             case "no": #expect(try await bench.value(of: text) == nil, "\(output)")
             default:
                 let (_, key, value) = try #require(outcome.wholeMatch(of: /(\S+?)=(.*)/)).output

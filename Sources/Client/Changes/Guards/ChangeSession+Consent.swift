@@ -37,11 +37,7 @@ extension ChangeSession {
         for range in plan.allOperations.flatMap(\.deletedRanges) where !range.end.isEmpty {
             var request: Etcd.RangeRequest = .keys(range)
             request.countOnly = true
-            do throws(KVClientError) {
-                count += Int(try await store.range(request).count)
-            } catch {
-                guard error.kind == .refused(.permissionDenied) else { throw error }
-            }
+            count += try await ifPermitted { Int(try await store.range(request).count) } ?? 0
         }
         return count
     }

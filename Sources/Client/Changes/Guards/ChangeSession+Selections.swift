@@ -30,17 +30,13 @@ extension ChangeSession {
         else { return }
         let beside: [KeyRange] = KeyRange.range(prefix + [0], range.end).removing(
             prefix: directory.bytes)
-        let neighbor: Data
-        do throws(KVClientError) {
+        let neighbor: Data? = try await ifPermitted {
             if reach == .present, try await firstKey(in: [.prefix(directory.bytes)], reach) == nil {
-                return
+                return nil
             }
-            guard let found = try await firstKey(in: beside, reach) else { return }
-            neighbor = found
-        } catch {
-            guard error.kind == .refused(.permissionDenied) else { throw error }
-            return
+            return try await firstKey(in: beside, reach)
         }
+        guard let neighbor else { return }
         let others: String =
             reach == .future
             ? "for all keys with that prefix, write \(prefix.quoted) \(range.end.quoted) --range"
@@ -90,12 +86,8 @@ extension ChangeSession {
     /// know that, and passes. A put without a value asks for nothing but that expiry.
     func checkPermanentKeys(of plan: ChangePlan) async throws {
         for put in plan.operations where plan.ttlSeconds != nil && put.hasValue {
-            do throws(KVClientError) {
-                guard try await store.range(.keys(put.keys)).kvs.first?.lease == 0 else { continue }
-            } catch {
-                guard error.kind == .refused(.permissionDenied) else { throw error }
-                continue
-            }
+            let stored = try await ifPermitted { try await store.range(.keys(put.keys)).kvs.first }
+            guard stored?.lease == 0 else { continue }
             let name: String = put.key.quoted
             throw ChangeError(
                 "\(name) is permanent, and --ttl would delete it later, so nothing was written. For a "

@@ -70,7 +70,9 @@ package struct ChangePlan {
     }
 
     /// The operations of both branches.
-    var allOperations: [KeyOperation] { operations + alternative }
+    var allOperations: [KeyOperation] {
+        alternative.isEmpty ? operations : operations + alternative
+    }
 
     package func awaitedValues() async throws -> WrittenValues {
         try await awaited?() ?? WrittenValues(allOperations)

@@ -64,16 +64,11 @@ struct ChangeReader {
     }
 
     /// The change history silently omits the keys that the caller may not read.
-    func mayReadSubtree() async throws(KVClientError) -> Bool {
+    func mayReadSubtree() async throws -> Bool {
         for range in subtree.ranges {
             var request: Etcd.RangeRequest = .keys(range)
             request.countOnly = true
-            do throws(KVClientError) {
-                _ = try await store.range(request)
-                return true
-            } catch {
-                guard error.kind == .refused(.permissionDenied) else { throw error }
-            }
+            if try await ifPermitted({ try await store.range(request) }) != nil { return true }
         }
         return false
     }

@@ -234,6 +234,13 @@ struct ChangeWriter {
         ]
     }
 
+    private func revokeUnusedLeases() async {
+        guard !hasLeftTraces else { return }
+        for lease in [result.grant?.id, committer.lease].compactMap(\.self) {
+            _ = try? await store.leaseRevoke(lease)
+        }
+    }
+
     /// Adds to an error what is written, and how to find that out if it is unknown.
     private mutating func explainingFailure(_ body: (inout ChangeWriter) async throws -> Void)
         async throws
@@ -247,9 +254,7 @@ struct ChangeWriter {
                 .outcomeUnknown(error, check: plan.check ?? "kvctl history \(first)"))
             if hasLeftTraces { cause = cause.adding(progress) }
         } catch let error as KVClientError {
-            if error.isRequestRejected, let grant = result.grant {
-                _ = try? await store.leaseRevoke(grant.id)
-            }
+            if error.isRequestRejected { await revokeUnusedLeases() }
             guard !plan.isLiteral, let first = plan.operations.first else { throw error }
             let others: Int = plan.operations.count - 1
             let more: String = others > 0 ? " and \(others) more in the same transaction" : ""
@@ -257,7 +262,9 @@ struct ChangeWriter {
                 hasLeftTraces
                 ? ChangeError("\(error)").adding(progress)
                 : ChangeError("\(String(rawBytes: first.key))\(more): \(error)")
-        } catch let error as ChangeError where error.kind == .conflict || result.hasBatches {
+        } catch let error as ChangeError {
+            await revokeUnusedLeases()
+            guard error.kind == .conflict || result.hasBatches else { throw error }
             cause = error.adding(progress)
         }
         if plan.isLiteral { throw cause }

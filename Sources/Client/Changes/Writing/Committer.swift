@@ -57,13 +57,9 @@ struct Committer: Sendable {
         let transaction = KVTransaction(
             if: conditions + [never] + operations.dropFirst().compactMap(\.condition),
             then: try operations.map { try $0.request() } + ending)
-        do throws(KVClientError) {
-            _ = try await store.commit(transaction.request, revertedWith: nil)
-            return true
-        } catch {
-            guard error.kind == .refused(.permissionDenied) else { throw error }
-            return false
-        }
+        return try await ifPermitted {
+            try await store.commit(transaction.request, revertedWith: nil)
+        } != nil
     }
 
     private func conflict(in operations: [KeyOperation]) async -> ChangeError {
