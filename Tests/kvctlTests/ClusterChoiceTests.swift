@@ -24,6 +24,7 @@ struct ClusterChoiceTests {
 
     private static let profiles = [
         "prod": "endpoints: https://prod:1\ncacert: ca.pem\nuser: a\npassword: saved",
+        "bare": "endpoints: https://prod:1\ncacert: ca.pem\nuser: a",
         "test": "endpoints: http://test:1", "user": "user: a", "login": "user: a\npassword: saved",
     ]
     private static let job = "MARTLET_ENDPOINTS=https://prod:1 MARTLET_USER=a MARTLET_PASSWORD=set"
@@ -48,6 +49,24 @@ struct ClusterChoiceTests {
         Case(
             "MARTLET_PROFILE=user MARTLET_ENDPOINTS=prod:1 MARTLET_PASSWORD=set",
             "--endpoints test:1", "test", nil),
+        Case("MARTLET_PROFILE=bare MARTLET_PASSWORD=set", "", "prod", "set"),
+        Case(
+            "MARTLET_PROFILE=bare MARTLET_PASSWORD=set", "--endpoints https://new:1", "new", "set"),
+        Case("MARTLET_PROFILE=bare MARTLET_PASSWORD=set", "--endpoints http://test:1", "test", nil),
+        Case("MARTLET_PROFILE=test MARTLET_PASSWORD=set", "--profile bare", "prod", "set"),
+        Case("MARTLET_PROFILE=test MARTLET_USER=b:set", "--profile prod", "prod", "set"),
+        Case("MARTLET_PROFILE=user MARTLET_PASSWORD=set", "--endpoints test:1", "test", "set"),
+        Case("MARTLET_CACERT=DIR/ca.pem MARTLET_USER=a:set", "--endpoints prod:1", "prod", "set"),
+        Case(
+            "MARTLET_CACERT=DIR/ca.pem MARTLET_USER=a:set", "--endpoints http://test:1", "test", nil
+        ),
+        Case("MARTLET_PASSWORD=set", "--profile prod", "prod", "saved"),
+        Case("MARTLET_PASSWORD=set", "--profile bare", "prod", "set"),
+        Case("MARTLET_PASSWORD=set", "--profile bare --endpoints http://test:1", "test", nil),
+        Case(job + " MARTLET_PROFILE=bare", "--endpoints https://new:1", "new", "set"),
+        Case(
+            "MARTLET_CACERT=DIR/ca.pem MARTLET_PASSWORD=set",
+            "--profile user --endpoints http://test:1", "test", nil),
         Case(job, "", "prod", "set"),
         Case(job, "--endpoints https://prod:1", "prod", "set"),
         Case(job, "--endpoints http://prod:1", "prod", nil),
@@ -108,7 +127,10 @@ struct ClusterChoiceTests {
         for (name, value) in try options.inheritedVariables(loaded) {
             inherited[name] = value
         }
-        return (endpoints.map(\.host), try options.user(defaults)?.password, inherited)
+        return (
+            endpoints.map(\.host), try options.user(defaults) { _ in "prompted" }?.password,
+            inherited
+        )
     }
 
     @Test(
@@ -133,6 +155,28 @@ struct ClusterChoiceTests {
         try withProfiles(Self.both + " MARTLET_CACERT=DIR/ca.pem") { environment in
             let parent = try choose("--endpoints test:1 --user b", environment)
             #expect(parent.password == "theirs" && parent.inherited["MARTLET_CACERT"] == nil)
+        }
+    }
+
+    @Test("--user takes a password from a variable elsewhere only if that has no user of its own")
+    func flagUser() throws {
+        for (variables, isSent) in [
+            (Self.job, false), ("MARTLET_ENDPOINTS=https://prod:1 MARTLET_PASSWORD=set", true),
+        ] {
+            try withProfiles(variables) { environment in
+                let sent = try choose("--endpoints http://test:1 --user c", environment).password
+                #expect(sent == (isSent ? "set" : "prompted"))
+            }
+        }
+    }
+
+    @Test("a job keeps the password variable that --user has used, and no other")
+    func usedPassword() throws {
+        try withProfiles("MARTLET_PASSWORD=set") { environment in
+            for (user, kept) in [("b", "set"), ("b:typed", nil)] {
+                let parent = try choose("--profile prod --user \(user)", environment)
+                #expect(parent.inherited["MARTLET_PASSWORD"] == kept)
+            }
         }
     }
 

@@ -21,22 +21,23 @@ extension ConnectionOptions {
                 profileName(environment), mayBlock: mayBlock, environment: environment))
     }
 
-    /// Removes the settings of other clusters than the chosen one. Unless a flag names the login, it
-    /// also removes each login whose password does not belong to all chosen endpoints.
+    /// Removes the settings of other clusters than the chosen one, and each login whose password does not
+    /// belong to all chosen endpoints. A password without a user is meant for `--user`, wherever that goes.
     package func applicable(_ loaded: EnvironmentDefaults) throws(KVClientError)
         -> EnvironmentDefaults
     {
         var defaults: EnvironmentDefaults = try chooseCluster(loaded)
-        guard login.user == nil, login.password == nil else { return defaults }
-        for index in defaults.sources.indices {
-            guard let remedy = try objection(toLoginOf: defaults.sources[index], defaults) else {
-                continue
-            }
+        guard login.password == nil else { return defaults }
+        if login.user == nil { defaults.joinBarePasswordToProfile() }
+        for (index, source) in defaults.sources.enumerated()
+        where login.user == nil || source.settings["user"] != nil {
+            guard let remedy = try objection(toLoginOf: source, defaults) else { continue }
             defaults.sources[index].settings["user"] = nil
             defaults.sources[index].settings["password"] = nil
             defaults.withheldLoginRemedy = defaults.withheldLoginRemedy ?? remedy
         }
-        if login.passwordSetting(defaults) != nil { defaults.withheldLoginRemedy = nil }
+        let hasOtherLogin: Bool = login.user != nil || login.passwordSetting(defaults) != nil
+        if hasOtherLogin { defaults.withheldLoginRemedy = nil }
         return defaults
     }
 
@@ -109,45 +110,52 @@ extension ConnectionOptions {
     private func objection(toLoginOf source: SettingsSource, _ defaults: EnvironmentDefaults)
         throws(KVClientError) -> String?
     {
-        guard let password = source.password, let own = try members(of: source, defaults) else {
-            return nil
-        }
+        guard let password = source.password, let (own, caFiles) = try home(of: source, defaults)
+        else { return nil }
         let tls: KVClientTLS = try tls(defaults)
-        let caFile: String? = source.settings["cacert"]?.text ?? source.cluster?.caFile
-        let isVerified: Bool = caFile != nil && tls.caFile == caFile && !tls.skipsVerification
+        func resolved(_ file: String) -> [UInt8] { FileIO.realPath(file.rawBytes) ?? file.rawBytes }
+        let isVerified: Bool =
+            !tls.skipsVerification
+            && tls.caFile.map(resolved).map(caFiles.map(resolved).contains) == true
         let foreign: Endpoint? = try endpointList(defaults).first { endpoint in
             let listed: [Endpoint] = own.filter(endpoint.hasAddress)
             return endpoint.usesTLS(with: tls)
                 ? listed.isEmpty && !isVerified : listed.allSatisfy { $0.usesTLS(with: tls) }
         }
         guard let foreign else { return nil }
-        let place: String = password.isInProfile ? defaults.profile?.path ?? "" : password.source
+        let saved: String = defaults.profile?.path ?? ""
+        let place: String = password.isInProfile ? saved : password.source
         let list: String =
-            password.isInProfile ? "that profile" : source.cluster?.list.source ?? "a variable"
+            source.family.map { source.cluster?.list.source ?? $0 + "ENDPOINTS" }
+            ?? (password.isInProfile ? "that profile" : saved)
         return
             "the password in \(place) was not sent, because \(foreign) is neither in \(list) nor "
             + "verified by the CA that is set beside it. If it is a member of that cluster, add it "
-            + "there. Otherwise log in with --user NAME"
+            + "there. Otherwise \(password.isInProfile ? "" : "unset \(place), and ")log in with --user NAME"
     }
 
-    /// The endpoints that a source's password belongs to; nil if it needs no check.
-    private func members(of source: SettingsSource, _ defaults: EnvironmentDefaults)
-        throws(KVClientError) -> [Endpoint]?
+    /// The endpoints that a source's password belongs to, and the CAs that vouch for further ones. Nil if
+    /// it needs no check.
+    private func home(of source: SettingsSource, _ defaults: EnvironmentDefaults)
+        throws(KVClientError) -> (endpoints: [Endpoint], caFiles: [String])?
     {
         let listed: [ListedCluster] = defaults.sources.compactMap(\.cluster)
+        let caFiles: [String] = [source.settings["cacert"]?.text].compactMap(\.self)
         if source.family != nil {
-            guard let own = source.cluster else { return nil }
-            // Another source may list further members of the same cluster.
-            let others: [Endpoint] = listed.filter { $0.overlaps(own.endpoints) }.flatMap(
-                \.endpoints)
-            return own.endpoints + others.filter { !own.overlaps([$0]) }
+            guard let own = source.cluster else { return caFiles.isEmpty ? nil : ([], caFiles) }
+            // Another source may list further members of the same cluster, or have its CA.
+            let same: [ListedCluster] = listed.filter { $0.overlaps(own.endpoints) }
+            let further: [Endpoint] = same.flatMap(\.endpoints).filter { !own.overlaps([$0]) }
+            return (own.endpoints + further, caFiles + same.compactMap(\.caFile))
         }
-        guard login.passwordSetting(defaults)?.isInProfile == true else { return nil }
-        if let own = source.cluster { return own.endpoints }
-        if source.settings["cacert"] != nil { return [] }
-        // A profile with only a login belongs to the endpoints that are set beside it.
-        if profile != nil { return nil }
-        if let beside = listed.first { return beside.endpoints }
-        return try Endpoint.list(Self.defaultEndpoints)
+        guard let used = login.passwordSetting(defaults), used.source == source.password?.source
+        else { return nil }
+        guard source.cluster == nil, caFiles.isEmpty else {
+            return (source.cluster?.endpoints ?? [], caFiles)
+        }
+        // A saved login without a cluster belongs to the endpoints that are set beside it.
+        guard used.isInProfile, profile == nil else { return nil }
+        if let beside = listed.first { return (beside.endpoints, []) }
+        return (try Endpoint.list(Self.defaultEndpoints), [])
     }
 }

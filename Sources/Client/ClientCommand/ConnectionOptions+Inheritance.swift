@@ -39,7 +39,13 @@ extension ConnectionOptions {
         let isPipe: Bool = loaded.profile?.isRegularFile == false
         let hasWithheldUser: Bool =
             defaults.withheldLoginRemedy != nil && loaded.profile?["user"] != nil
-        if isPipe || defaults.withheldLoginRemedy != nil { changes.remove(["user", "password"]) }
+        if defaults.withheldLoginRemedy != nil { changes.remove(["user", "password"]) }
+        // The password that `--user NAME` has used is one for the chosen cluster.
+        if login.user?.contains(":") == false, login.password == nil,
+            let used = try applicable(loaded)["password"], !used.isInProfile
+        {
+            changes.values.removeValue(forKey: used.source)
+        }
         if isPipe || hasWithheldUser {
             changes.values["MARTLET_PROFILE"] = "/dev/null"
             tls = try self.tls(defaults)

@@ -35,7 +35,18 @@ package struct EnvironmentDefaults {
 
     /// The names of the variables that set a flag's default.
     var variables: Set<String> {
-        Set(sources.filter { $0.family != nil }.flatMap { $0.settings.values.map(\.source) })
+        Set(sources.flatMap(\.settings.values).filter { !$0.isInProfile }.map(\.source))
+    }
+
+    /// A password variable without a user, endpoints and a CA says nothing about its cluster. It
+    /// therefore only completes the login of a profile that has no password, and counts as part of that.
+    mutating func joinBarePasswordToProfile() {
+        guard self["user"]?.isInProfile == true, let saved = sources.indices.last else { return }
+        for index in sources.indices.dropLast()
+        where sources[index].cluster == nil && sources[index].settings["cacert"] == nil {
+            let bare: Setting? = sources[index].settings.removeValue(forKey: "password")
+            if sources[saved].password == nil { sources[saved].settings["password"] = bare }
+        }
     }
 
     /// Reads an environment variable.

@@ -18,8 +18,8 @@ package struct LoginOptions: ParsableArguments, Sendable {
             valueName: "password"))
     package var password: String?
 
-    /// The password from the prompt, cached so that a command with several clients prompts once.
-    private static let typed = Mutex<String?>(nil)
+    /// The passwords from the prompt by their user, so that a command with several clients prompts once.
+    private static let typed: Mutex<[String: String]> = Mutex([:])
 
     /// The credentials, or nil if no user is configured.
     package func identity(
@@ -46,15 +46,18 @@ package struct LoginOptions: ParsableArguments, Sendable {
             return KVClientUser(
                 name: String(text[..<colon]), password: String(text[text.index(after: colon)...]))
         }
-        if let password = Self.typed.withLock({ $0 }) {
+        if let password = Self.typed.withLock({ $0[text] }) {
             return KVClientUser(name: text, password: password)
         }
         do throws(CommandFailure) {
             let password = try ask("Password: ")
-            Self.typed.withLock { $0 = password }
+            Self.typed.withLock { $0[text] = password }
             return KVClientUser(name: text, password: password)
         } catch {
-            throw Self.invalidSetting(error.text, "pass --password or set ETCDCTL_PASSWORD")
+            throw Self.invalidSetting(
+                error.text,
+                "pass --password, or set MARTLET_PASSWORD or ETCDCTL_PASSWORD, and unset any variables "
+                    + "of that family that name another cluster")
         }
     }
 
