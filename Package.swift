@@ -308,7 +308,7 @@ let package = Package(
             "Sources/Proof/Fuzzing",
             [
                 "EtcdBackup", "EtcdJSON", "EtcdMessages", "EtcdWire", "KVCore", "MartletByteCoding",
-                "MartletCertificates", "MartletDurableLog", "MartletHTTP2", "MartletJSONCoding",
+                "MartletDurableLog", "MartletHTTP2", "MartletJSONCoding",
                 "MartletRaftCore", "MartletReplica", "MartletTestSupport", "MartletValidation",
                 "NIOCore", "NIOHPACK", "SwiftProtobuf",
             ]),

@@ -67,7 +67,8 @@ def run(level: levels.Level, report: Report) -> None:
     # A whole run installs its tools during the build. Otherwise each test installs what it needs.
     is_whole = level.omissions is None
     os.environ["MARTLET_TEST_TOOLS"] = "check" if is_whole else "install"
-    pool = ThreadPoolExecutor(1)
+    pool = ThreadPoolExecutor(2)
+    early = pool.submit(checks.run_all, level.early_checks, report)
     install = pool.submit(processes.run, "tools", ["Scripts/test-tools.sh", "install"]) if is_whole else None
     if not build(report):
         return
@@ -78,6 +79,7 @@ def run(level: levels.Level, report: Report) -> None:
     report.total += len(tests)
     background = pool.submit(checks.run_all, level.checks, report)
     suites.run_all(tests, report)
+    early.result()
     background.result()
 
 

@@ -1,7 +1,6 @@
 """The checks besides the Swift tests.
 
-They run beside the tests, and at the same priority: at a lower one, any other work on the machine
-would starve them.
+They have no timeouts, so they run at a lower priority, in the time that the build and the tests leave idle.
 """
 
 import subprocess
@@ -15,6 +14,8 @@ from .report import Report
 
 #: With only one check at a time, the last ones would outlast the tests.
 CONCURRENT_CHECKS: int = 2
+#: This gives a check a tenth of a test's share. At the lowest priority, other work on the machine would starve it.
+NICE: list[str] = ["nice", "-n", "10"]
 
 
 @dataclass
@@ -37,23 +38,27 @@ QUICK: list[Check] = [
     simulation("400 rolling changes", "fleet --cases 400"),
 ]
 
-#: The longest start first.
-SLOW: list[Check] = [
+LONG_SIMULATIONS: list[Check] = [
     simulation("simulator", "run --from 1 --seeds 1000 --all-bounds --all-checks"),
+    simulation("simulated restores", "run --from 1 --seeds 1000 --restores --all-checks"),
+    simulation("crash points", "crash-points"),
+]
+
+#: Each of these uses one core, so they start before the simulations, which can use all that are left at the end.
+TOOLS: list[Check] = [
     # Only a debug build checks the bounds of unsafe buffers. That would cost the server 11 to 25 %.
     Check(
         "fuzzing with bounds checks", f".build/debug/kvfuzz run all --cases 1000 --finds {processes.LOGS}",
         build="debug --product kvfuzz --disable-index-store",
     ),
     Check("lint", "Scripts/lint.sh", tool="linters"),
-    simulation("simulated restores", "run --from 1 --seeds 1000 --restores --all-checks"),
     Check("API reference", "Scripts/docc.sh"),
     Check(
         "allocations", ".build/release/kvmicro --check Benchmarks/Micro/thresholds.txt",
         build="release --product kvmicro",
     ),
-    simulation("crash points", "crash-points"),
 ]
+SLOW: list[Check] = TOOLS + LONG_SIMULATIONS
 
 
 def run_all(checks: list[Check], report: Report) -> None:
@@ -76,7 +81,7 @@ def run_all(checks: list[Check], report: Report) -> None:
                 report.skipped[check.name] = found.stdout.strip().rpartition("\n")[2]
                 return
         began = time.monotonic()
-        passed = builds(check) and processes.run(check.name, ["bash", "-c", check.command])
+        passed = builds(check) and processes.run(check.name, [*NICE, "bash", "-c", check.command])
         report.ended(check.name, passed, time.monotonic() - began)
 
     list(ThreadPoolExecutor(CONCURRENT_CHECKS).map(run, checks))

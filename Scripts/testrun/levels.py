@@ -1,10 +1,11 @@
 """What each form of Scripts/test.sh builds and runs."""
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from . import checks
+from .checks import Check
 
 #: The test targets that the quick level leaves out: they need modules that `cluster.sh up` has not built.
 SLOW_TARGETS: frozenset[str] = frozenset({
@@ -22,11 +23,13 @@ the long simulations, fuzzing, lint, allocation counts and the API reference.
 class Level:
     #: The test targets to build, or None for all.
     targets: list[str] | None
-    checks: list[checks.Check]
+    checks: list[Check]
     filters: list[re.Pattern[str]] = field(default_factory=list)
     skips: list[re.Pattern[str]] = field(default_factory=list)
     #: What the summary says was not run. Such a run installs only the tools that its tests ask for.
     omissions: str | None = None
+    #: Checks whose program is already built. They start with the build, which often uses only one core.
+    early_checks: list[Check] = field(default_factory=list)
 
 
 def all_targets() -> list[str]:
@@ -43,7 +46,10 @@ def quick() -> Level:
 
 def rest() -> Level:
     """Skips by exclusion, so that no test can be missing from both this level and the quick one."""
-    return Level(None, checks.SLOW, skips=[re.compile(rf"^{target}\.") for target in quick_targets()])
+    return Level(
+        None, checks.TOOLS, skips=[re.compile(rf"^{target}\.") for target in quick_targets()],
+        # The quick level has built the simulator from the same files.
+        early_checks=[replace(check, build=None) for check in checks.LONG_SIMULATIONS])
 
 
 def everything() -> Level:

@@ -20,7 +20,7 @@ ALONE: str = "runs alone"
 PROCESSES_PER_CORE: int = 2
 MAX_PROCESSES: int = 12
 #: The longest suites start first, so that none of them is left running by itself.
-LONGEST: re.Pattern[str] = re.compile("WebUI|Manual|Drill|Consul|Smoke")
+LONGEST: re.Pattern[str] = re.compile("WebUI|Manual|Drill|Consul|Smoke|Recovery|WriteWait")
 #: Ends a test's ID in events, and in the list if its name is ambiguous.
 LOCATION: re.Pattern[str] = re.compile(r"/[^/\n]+:\d+:\d+$", re.MULTILINE)
 

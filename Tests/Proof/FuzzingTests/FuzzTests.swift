@@ -13,11 +13,12 @@ func corpus(_ target: String) throws -> [(name: String, input: [UInt8])] {
     }
 }
 
-/// Targets for code in executables, which `kvfuzz` cannot import.
-let programTargets: [any FuzzTarget] = [
+/// Targets for code in executables, which `kvfuzz` cannot import, and for certificates. Their parser
+/// has no unsafe buffers, and would add BoringSSL to the debug build of `kvfuzz`.
+let furtherTargets: [any FuzzTarget] = [
     PeerFramingTarget(), TxnTextTarget(), DefinitionTarget.hcl, DefinitionTarget.toml,
     TemplateTarget(), DNSQuestionTarget(), CheckTarget(source: .request),
-    CheckTarget(source: .file),
+    CheckTarget(source: .file), CertificateTarget(),
 ]
 
 /// The number of cases per target, chosen so that each target takes about a second at most.
@@ -32,10 +33,10 @@ private let caseCounts = [
 
 @Suite("Fuzzing")
 struct FuzzTests {
-    static let targets = (Targets.all + programTargets).map(\.name)
+    static let targets = (Targets.all + furtherTargets).map(\.name)
 
     private func target(_ name: String) throws -> any FuzzTarget {
-        try #require((Targets.all + programTargets).first { $0.name == name })
+        try #require((Targets.all + furtherTargets).first { $0.name == name })
     }
 
     @Test("every property holds for the corpus", arguments: targets)

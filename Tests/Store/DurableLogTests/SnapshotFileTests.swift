@@ -1,3 +1,4 @@
+import FoundationEssentials
 import MartletDurableLog
 import Testing
 
@@ -39,11 +40,15 @@ struct SnapshotFileTests {
 
     @Test("content larger than a frame is split across several frames") func largeContent() throws {
         var writer = SnapshotFileWriter()
-        let large = (0..<(33 << 20)).map { UInt8(truncatingIfNeeded: $0 >> 10) }
+        // Tests are unoptimized, so a loop over these bytes would take a minute.
+        var large: [UInt8] = []
+        for block in 0..<33 << 10 {
+            large += [UInt8](repeating: UInt8(block % 251), count: 1 << 10)
+        }
         let bytes = writer.header(base: base, clusterID: 5) + writer.frames(large) + writer.end()
         let (_, found) = try read(bytes, pieces: 1 << 20)
         #expect(found.map(\.count) == [16 << 20, 16 << 20, 1 << 20])
-        #expect(Array(found.joined()) == large)
+        #expect(Data(found.reduce([], +)) == Data(large))
     }
 
     @Test(

@@ -30,9 +30,11 @@ struct MonitoringTests {
             .flatMap { $0.split(separator: " ").last }.flatMap { Double($0) }
     }
 
-    @Test("the alert rules fire when they should", .needs(.prometheus))
-    func rules() throws {
-        let file = Self.monitoring.appendingPathComponent("alerts_test.yml").path
+    @Test(
+        "the alert rules fire when they should", .needs(.prometheus),
+        arguments: ["alerts_test.yml", "alerts_days_test.yml"])
+    func rules(name: String) throws {
+        let file = Self.monitoring.appendingPathComponent(name).path
         let result = try run(
             Self.program("promtool"), ["test", "rules", file], limitSeconds: scriptLimitSeconds)
         #expect(result.code == 0, "\(result.output)\(result.errors)")

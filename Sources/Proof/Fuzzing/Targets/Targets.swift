@@ -5,8 +5,7 @@ public enum Targets {
         RequestTarget(), MessageTarget(), HTTP2ServerTarget(), HTTP2ClientTarget(),
         MessageFramingTarget(), HeaderBlockTarget(), LogTarget(), LogDamageTarget(),
         SnapshotFileTarget(), SnapshotContentTarget(), EntryTarget(), ClientRequestTarget(),
-        PeerTarget(), EtcdBackupTarget(), JSONTarget(), CertificateTarget(),
-        ValueRulesTarget(),
+        PeerTarget(), EtcdBackupTarget(), JSONTarget(), ValueRulesTarget(),
     ]
 
     /// Returns the target with this name, if there is one.

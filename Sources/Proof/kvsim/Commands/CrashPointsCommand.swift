@@ -31,7 +31,9 @@ struct CrashPointsCommand: ParsableCommand {
         }
         for part in points.summary { print("\(part.points) points: \(part.name)") }
         let broken = Mutex(0)
-        Workers(mode: .crashPoints, jobs: jobs).run(0..<UInt64(points.count)) { report in
+        // Each process first enumerates the points, which costs as much as running ten of them.
+        let workers = Workers(mode: .crashPoints, jobs: jobs, seedsPerProcess: 250)
+        workers.run(0..<UInt64(points.count)) { report in
             guard let violation = report.violation else { return }
             broken.withLock { $0 += 1 }
             print("point \(report.seed): \(violation.check): \(violation.detail)")

@@ -42,10 +42,10 @@ assert code == 1 and "the sample's failure" in output and "tests failed" in outp
 code, report, output = run("exit")
 assert code == 1 and f"did not finish:\n  {SAMPLES}alone()\n  {SAMPLES}outcome()" in output, output
 
-# A failed check hides no later one, and its counters do not bury its cause. Checks keep our priority.
+# A failed check hides no later one, and its counters do not bury its cause. Checks yield to the tests.
 code, report, output = run(
     "pass", "echo 'seed 7: Hang'; seq -f 'check reads decided %g times' 200; false",
-    f"[ $(nice) = {os.nice(0)} ]", "echo another cause; false",
+    f"[ $(nice) = {min(os.nice(0) + 10, 19)} ]", "echo another cause; false",
 )
 assert code == 1 and report.failed == ["check 1", "check 3"] and "check 2 passed" in output, output
 assert "seed 7: Hang\n\nFailed: check 3" in output, output

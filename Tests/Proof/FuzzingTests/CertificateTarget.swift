@@ -1,25 +1,19 @@
 import MartletByteCoding
 import MartletCertificates
+import MartletFuzzing
 
 /// Fuzzes the certificates that peers present, and the operator's PEM files and CRLs.
-public struct CertificateTarget: FuzzTarget {
-    /// The target's name on the command line.
-    public let name = "certificates"
-    /// A description of the input and the checked properties.
-    public let summary = """
+struct CertificateTarget: FuzzTarget {
+    let name = "certificates"
+    let summary = """
         certificates, CRLs and PEM files: a typed error, or descriptions that fit on one log line
         """
-    /// Byte strings that are common in this format.
-    public let tokens: [[UInt8]] = [
+    let tokens: [[UInt8]] = [
         [0x55, 0x1d, 0x11], [0x30, 0x80], [0x30, 0x84, 0x7f, 0xff, 0xff, 0xff], [0x17, 0x0d],
         Array("-----BEGIN X509 CRL-----\n".utf8), Array("-----END X509 CRL-----\n".utf8),
     ]
 
-    /// Creates the target.
-    public init() {}
-
-    /// Returns valid inputs to start from.
-    public func seeds() -> [[UInt8]] {
+    func seeds() -> [[UInt8]] {
         let template = SelfSignedCertificate(
             commonName: "node1", hosts: ["a.example", "10.0.0.1", "fd00::1"],
             serial: [1, 2, 3], notBefore: 1_700_000_000, notAfter: 2_600_000_000
@@ -39,8 +33,7 @@ public struct CertificateTarget: FuzzTarget {
         return [certificate, list] + files
     }
 
-    /// Runs one input and checks the properties in `summary`.
-    public func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
+    func run(_ input: [UInt8]) throws(PropertyViolation) -> Behaviour {
         var trace = BehaviourTrace()
         let file = PEMFile(input)
         for block in file.blocks {
