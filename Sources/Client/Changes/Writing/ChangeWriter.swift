@@ -47,6 +47,9 @@ struct ChangeWriter {
                 }
             }
         }
+        if result.confirmation == nil, let unused = committer.lease {
+            _ = try? await store.leaseRevoke(unused)
+        }
         return result
     }
 
