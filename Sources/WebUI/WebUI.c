@@ -28,6 +28,9 @@ static const unsigned char bidi_js[] = {
 static const unsigned char bytes_js[] = {
 #embed "Files/bytes.js"
 };
+static const unsigned char canaries_js[] = {
+#embed "Files/canaries.js"
+};
 static const unsigned char changelog_js[] = {
 #embed "Files/changelog.js"
 };
@@ -253,6 +256,7 @@ static const martlet_web_asset assets[] = {
     ASSET(badges, js),
     ASSET(bidi, js),
     ASSET(bytes, js),
+    ASSET(canaries, js),
     ASSET(changelog, js),
     ASSET(changes, js),
     ASSET(changeset, js),

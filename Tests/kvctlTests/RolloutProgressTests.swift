@@ -3,7 +3,6 @@ import KVClient
 import Testing
 
 @testable import MartletChanges
-@testable import kvctl
 
 @Suite("The progress of a rollout")
 struct RolloutProgressTests {
@@ -85,4 +84,8 @@ struct RolloutProgressTests {
         later.keepPending(of: earlier)
         #expect(!later.isComplete)
     }
+}
+
+extension RolloutProgress {
+    fileprivate var isComplete: Bool { verdict == .proven }
 }

@@ -2,15 +2,13 @@
 
 import { prose } from './bidi.js';
 import { keyText } from './bytes.js';
-import { ask, attempt, button, el, nameList, plural, say, waitInDialog } from './dom.js';
+import { allowsWidening, isProven, progressOf, requireLiveCanaries } from './canaries.js';
+import { ask, attempt, button, el, plural, say, show, waitInDialog } from './dom.js';
 import { effectsOf, effectsView } from './effects.js';
-import { expiredAmong } from './renewals.js';
-import { abort, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
-import { hasApplied, readReports, reads, uses } from './subscribers.js';
+import { abort, isRetry, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
+import { readReports } from './subscribers.js';
 import { TargetField } from './targetfield.js';
-import { parseTarget, selects } from './targets.js';
-
-const namesShown = 5;
+import { parseTarget } from './targets.js';
 
 /** @typedef {{prefix: Uint8Array, record: object, refusals: object[], isStopped: boolean, stagedCount: number}} Rollout */
 
@@ -24,50 +22,20 @@ export const rolloutName = ({ prefix }) => keyText(prefix) || 'all keys';
 export const rolloutState = ({ revision, reportedAt, refusals, stagedCount, values }) =>
   [revision, reportedAt, refusals, stagedCount, values.map((staged) => staged.mod_revision)];
 
-/** @param {import('./subscribers.js').Report[]} reports */
-const namesOf = (reports) => nameList([...new Set(reports.map(({ name }) => name))], namesShown);
+/** @param {string[]} texts */
+const warnings = (texts) => texts.map((text) => el('p', { class: 'warning' }, text));
+
+/** @param {string} text */
+const requiredBox = (text) => el('label', {}, el('input', { id: 'untested', type: 'checkbox', required: true }), text);
 
 /**
- * Whether the subscribers have tested a rollout, and what they may have missed, as in RolloutProgress.swift.
- * @param {Rollout & {revision: string, values: object[]}} rollout
- * @param {import('./subscribers.js').Report[]} reports
- * @returns {{isTested: boolean, doubts: string[]}}
+ * @param {import('./canaries.js').WholeRollout} rollout
+ * @param {(verdict: import('./canaries.js').Verdict) => boolean} isEnough
+ * @param {string} failureTitle
  */
-function evidenceOf(rollout, reports) {
-  const applied = reports.filter((report) => hasApplied(report, rollout));
-  if (applied.length === 0) {
-    return { isTested: false, doubts: ['No subscriber that you can see has applied the staged values, so they may be untested.'] };
-  }
-  const keys = rollout.values.map(({ key }) => key);
-  const target = parseTarget(rollout.record.to);
-  const isSelected = (report) => selects(target, report, rollout.record.salt) && keys.some((key) => reads(report, key));
-  const pending = reports.filter((report) => (hasApplied(report, rollout) ? report.unready : isSelected(report)));
-  const untested = keys.filter((key) => !applied.some((report) => uses(report, key, rollout)));
-  return {
-    isTested: pending.length === 0 && untested.length < keys.length && rollout.refusals.length === 0,
-    doubts: [
-      pending.length > 0 && `Not ready with the staged values: ${namesOf(pending)}.`,
-      untested.length > 0 && `No effect on any canary so far: ${nameList(untested.map((key) => keyText(key)), namesShown)}.`,
-    ].filter(Boolean),
-  };
-}
-
-/**
- * Throws unless the canaries are alive, and still prove a rollout.
- * @param {Rollout & {revision: string, values: object[]}} rollout
- * @param {AbortSignal} signal
- */
-async function requireLiveCanaries(rollout, signal) {
-  const canaries = (await readReports(signal)).filter((report) => hasApplied(report, rollout));
-  const expired = await expiredAmong(canaries.map(({ lease }) => lease), signal);
-  const lost = canaries.filter(({ lease }) => expired.has(lease));
-  if (lost.length > 0) {
-    throw new Error(`${namesOf(lost)} crashed or lost the connection. ` +
-      'If the staged values are the cause, abort the rollout. Otherwise promote it again.');
-  }
-  const { isTested, doubts } = evidenceOf(rollout, await readReports(signal));
-  if (!isTested) throw new Error(`The rollout or its canaries have changed. ${doubts.join(' ')}`);
-}
+const checkCanaries = (rollout, isEnough, failureTitle) =>
+  waitInDialog('Checking that the canaries are still running …', failureTitle,
+    (signal) => requireLiveCanaries(rollout, isEnough, signal));
 
 export class RolloutControl {
   /** @param {(hasSucceeded: boolean) => void} changed Called after an action. */
@@ -102,12 +70,26 @@ export class RolloutControl {
   /** @param {Rollout} rollout */
   widen(rollout) {
     return this.decide('Apply', 'The rollout is updated.', async () => {
+      const whole = await withAllValues(rollout);
       const target = new TargetField(rollout.record);
       target.input.autofocus = true;
-      await target.load((await withAllValues(rollout)).values.map(({ key }) => key));
+      await target.load(whole.values.map(({ key }) => key));
+      const { verdict, doubts } = progressOf(whole, await readReports());
+      const consent = el('div');
+      const addsSubscribers = () => {
+        const chosen = parseTarget(target.input.value);
+        return chosen !== null && !isRetry(rollout, chosen);
+      };
+      target.input.addEventListener('input', () => show(consent, !allowsWidening(verdict) && addsSubscribers() &&
+        [warnings(doubts), requiredBox('Give these values to more subscribers although the canaries have not proven them')]));
       return {
-        title: `Subscribers for the rollout of ${rolloutName(rollout)}`, content: target.node,
-        act: (reason) => widen(rollout, target.input.value, reason),
+        title: `Subscribers for the rollout of ${rolloutName(rollout)}`, content: [target.node, consent],
+        act: async (reason) => {
+          if (addsSubscribers() && !consent.querySelector(':checked')) {
+            await checkCanaries(whole, allowsWidening, 'The rollout was not widened');
+          }
+          await widen(rollout, target.input.value, reason);
+        },
       };
     });
   }
@@ -117,19 +99,14 @@ export class RolloutControl {
     return this.decide('Promote', 'The rollout is promoted.', async () => {
       const whole = await withAllValues(rollout);
       const steps = await stepsToAll(whole);
-      const { isTested, doubts } = evidenceOf(whole, await readReports());
+      const { verdict, doubts } = progressOf(whole, await readReports());
       return {
         title: `Promote the rollout of ${rolloutName(rollout)}?`,
         content: [el('p', {}, 'The staged values become the stable values for all clients, and the rollout ends.'),
-          doubts.map((text) => el('p', { class: 'warning' }, text)),
-          !isTested && el('label', {}, el('input', { id: 'untested', type: 'checkbox', required: true }),
-            'Promote these values although no canary has proven them'),
+          warnings(doubts), !isProven(verdict) && requiredBox('Promote these values although no canary has proven them'),
           effectsView(effectsOf(steps))],
         act: async (reason) => {
-          if (isTested) {
-            await waitInDialog('Checking that the canaries are still running …', 'Nothing was promoted',
-              (signal) => requireLiveCanaries(whole, signal));
-          }
+          if (isProven(verdict)) await checkCanaries(whole, isProven, 'Nothing was promoted');
           await promote(rollout, steps, reason || String(rollout.record.reason ?? ''));
         },
       };

@@ -186,6 +186,14 @@ export async function startRollout(steps, { to, salt }, reason) {
   }, null, reason);
 }
 
+/**
+ * Whether a target selects no subscriber beyond those of a rollout.
+ * @param {{record: {to: string}}} rollout
+ * @param {import('./targets.js').Target} target
+ * @returns {boolean}
+ */
+export const isRetry = ({ record }, target) => covers(parseTarget(record.to), target);
+
 /** Gives the new values to others, or to the same once more after a refusal. */
 export async function widen(rollout, to, reason) {
   const { prefix, record } = rollout;
@@ -196,7 +204,8 @@ export async function widen(rollout, to, reason) {
       'To withdraw them from all, abort it.');
   }
   await change({
-    compare: [unchanged(rollout)], success: [putRecord(prefix, { ...record, to: target.text })],
+    compare: [unchanged(rollout), ...(isRetry(rollout, target) ? [] : unopposed(rollout))],
+    success: [putRecord(prefix, { ...record, to: target.text })],
   }, reason);
 }
 

@@ -1,4 +1,5 @@
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletJSONCoding
 import MartletRollingCore
@@ -15,13 +16,14 @@ struct ApplicationStatus {
         var wait = ApplicationWait(
             app, try await loop.retrying { try await app.readExisting(client) })
         var outcome: RolloutOutcome?
+        var canary: StoredRollout?
         if waiting.wait {
             outcome = try await loop.poll {
                 try await wait.refresh(client, loop)
-                if wait.outcome == .applied, try await wait.isChangeReverted(client) {
-                    return (.aborted, wait.progress)
-                }
-                return (wait.outcome, wait.progress)
+                guard wait.outcome == .applied else { return (wait.outcome, wait.progress) }
+                if try await wait.isChangeReverted(client) { return (.aborted, wait.progress) }
+                canary = try await wait.stoppedRollout(client)
+                return (canary == nil ? .applied : .failed, wait.progress)
             }
         }
         let change: RollingChange = await wait.change.explained(client, globals)
@@ -29,12 +31,17 @@ struct ApplicationStatus {
         let lost: [Reader] = wait.state.lostInstances.map {
             Reader(lost: $0.name, app: app.name, lease: $0.lease, globals)
         }
+        let canaryFailure: String? = canary?.failureAdvice.map {
+            "a canary rollout has stopped: \($0)"
+        }
         if printer.format == .json {
-            let more: [(String, JSON)] = lost.isEmpty ? [] : [("lost", .array(lost.map(\.json)))]
+            var more: [(String, JSON)] = lost.isEmpty ? [] : [("lost", .array(lost.map(\.json)))]
+            if let canaryFailure { more.append(("failure", .string(canaryFailure))) }
             Output.write(printer.adding(more).jsonLine(change.json(outcome: outcome)))
         } else {
             Output.write(change.text(printer) + TerminalLines.bytes(lost.compactMap(\.lossNotice)))
         }
+        if let canaryFailure { throw CommandFailure(canaryFailure) }
         if let outcome, let failure = change.failure(of: outcome, limit: loop.limit) {
             throw failure
         }

@@ -78,8 +78,9 @@ struct RolloutCommand: AsyncParsableCommand {
                 subscriber fails or the rollout is aborted, and with 4 if the time runs out.
 
                 With --app, shows the instances of kvctl run --app instead. --wait then \
-                exits with 0 once all run the current values, and with 1 if the change has stopped \
-                or was reverted for lack of confirmation.
+                exits with 0 once all run the current values, and with 1 if the change or a \
+                canary rollout to them has stopped, or the change was reverted for lack of \
+                confirmation.
 
                   kvctl rollout status /shop/
                   kvctl rollout status --app shop --wait --timeout 5m
@@ -116,7 +117,7 @@ struct RolloutCommand: AsyncParsableCommand {
                 await noteApplication(named: text, rollouts.client)
                 return try await show(text, rollouts)
             }
-            var wait = try await RolloutWait(rollouts, prefix: text, waiting, globals)
+            var wait = try await RolloutWait(rollouts, prefix: text, waiting.begin(), globals)
             let outcome: RolloutOutcome = try await wait.run()
             let state: Rollouts.State = wait.state.overlapping(wait.entry.rollout.prefix)
             try await write(state, [], of: text, outcome, rollouts.client)
@@ -178,38 +179,6 @@ struct RolloutCommand: AsyncParsableCommand {
             }
             let name: String = String(rawBytes: other.rollout.prefix).shellQuoted
             SlashHint.note("\(text.shellQuoted) has no rollout; did you mean \(name)?")
-        }
-    }
-
-    struct Widen: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "widen",
-            abstract: "Extend a rollout to more subscribers, or retry after a failure.")
-
-        @Argument(help: "The rollout's key or key prefix.")
-        var prefix: String
-
-        @Option(
-            help: ArgumentHelp(
-                "Target percentage or labels: 50%, or region=eu.", valueName: "target"))
-        var to: String
-
-        @OptionGroup var reason: ReasonOption
-
-        @OptionGroup var globals: GlobalOptions
-
-        func run() async throws {
-            let target = try Rollouts.target(to)
-            let rollouts = Rollouts(try globals.makeClient(reason: reason))
-            let entry = try await rollouts.find(prefix, globals).entry
-            try await rollouts.store.widen(entry, to: target)
-            await rollouts.warnIfUnmatched(
-                Rollout(prefix: entry.rollout.prefix, target: target, salt: entry.rollout.salt),
-                Terminal(globals: globals))
-            Output.write(
-                globals.printer.result(
-                    "OK", [("prefix", .base64(entry.rollout.prefix)), ("to", .string("\(target)"))])
-            )
         }
     }
 

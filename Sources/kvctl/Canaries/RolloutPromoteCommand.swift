@@ -32,10 +32,7 @@ extension RolloutCommand {
         @OptionGroup var globals: GlobalOptions
 
         private func approve(_ wait: RolloutWait) throws(CommandFailure) {
-            let failure: String? = wait.entry.failures.first.map {
-                "\($0.instance) failed to apply the staged values (\($0.reason))"
-            }
-            guard failure != nil || !wait.progress.isComplete else {
+            guard wait.progress.verdict != .proven else {
                 if let gap = wait.progress.gap { Output.printError("warning: \(gap)") }
                 return
             }
@@ -44,22 +41,22 @@ extension RolloutCommand {
                 globals.connection.suggestion("kvctl rollout promote \(prefix.shellQuoted) \($0)")
             }
             throw CommandFailure(
-                "cannot promote: \(failure ?? wait.progress.summary). To wait for the subscribers, "
-                    + "run: \(commands[0]). To promote untested values, run: \(commands[1])")
+                "cannot promote: \(wait.entry.firstFailure ?? wait.progress.summary). To wait for "
+                    + "the subscribers, run: \(commands[0]). To promote untested values, run: \(commands[1])"
+            )
         }
 
         func run(in context: WriteContext) async throws {
             let loop: WaitLoop = options.waiting.begin()
             var wait = try await RolloutWait(
-                Rollouts(context.client, store: context.store), prefix: prefix, options.waiting,
-                globals)
+                Rollouts(context.client, store: context.store), prefix: prefix, loop, globals)
             if options.waiting.wait {
                 let outcome: RolloutOutcome = try await wait.run()
                 try wait.check(outcome)
                 guard outcome != .promoted else {
                     throw CommandFailure("another client has already promoted this rollout")
                 }
-            } else if requireApplied, wait.looksApplied {
+            } else if requireApplied, wait.progress.verdict == .proven {
                 try await wait.findCrashes(among: wait.progress.applied)
             }
             let stored: StoredRollout = wait.entry

@@ -118,7 +118,7 @@ extension RolloutCommand {
             if globals.writeOut != .json {
                 context.console.write(globals.printer.result(text, members))
             }
-            var wait = try await RolloutWait(rollouts, prefix: prefix, waiting, globals)
+            var wait = try await RolloutWait(rollouts, prefix: prefix, waiting.begin(), globals)
             let outcome: RolloutOutcome = try await wait.run()
             globals.writeIfJSON(members + [("outcome", .string(outcome.rawValue))])
             try wait.check(outcome)

@@ -64,8 +64,7 @@ struct Rollouts {
         for pair in try await store.state(of: .prefix(ReservedKeys.instances)).pairs {
             guard let report = SubscriberStatus(pair) else { continue }
             state.reports.append(report)
-            state.leases[pair.lease, default: []].append(
-                .init(name: report.subscriber.name, label: report.label))
+            state.leases[pair.lease, default: []].append(.init(report))
         }
         return state
     }

@@ -1,4 +1,6 @@
 import KVClient
+import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletRollingCore
 import MartletSettings
@@ -68,6 +70,27 @@ struct ApplicationWait {
         return "\(count) of \(Words.count(state.instances.count, "instance")) up to date"
             + (unchecked.isEmpty ? "" : "; not checked, because gone: \(Words.list(unchecked))")
             + (change.stallWithNames.map { "; \($0)" } ?? "")
+    }
+
+    /// A canary rollout that selects one of the instances and has stopped, which has returned it to the
+    /// stable values. Nil also if the caller may not read the rollouts.
+    func stoppedRollout(_ client: KVClient) async throws -> StoredRollout? {
+        guard let rollouts = try await ifPermitted({ try await client.rollouts() }) else {
+            Output.note(
+                "kvctl: canary rollouts are not checked without permission to read martlet/rollouts/"
+            )
+            return nil
+        }
+        let stopped: [StoredRollout] = rollouts.filter(\.isStopped)
+        guard !stopped.isEmpty else { return nil }
+        let names: Set<String> = Set(state.statuses.map(\.name) + state.lostInstances.map(\.name))
+        let reports: [SubscriberStatus] =
+            try await ifPermitted { try await client.subscriberStatuses() } ?? []
+        let own: [SubscriberStatus] = reports.filter { names.contains($0.subscriber.name) }
+        return stopped.first { stored in
+            stored.failures.contains { names.contains($0.instance) }
+                || RolloutProgress(stored, own).selectedCount > 0
+        }
     }
 
     /// Whether the instances are up to date only because the latest change was reverted.

@@ -29,14 +29,14 @@ struct RolloutWait {
     private var paces: [String: TurnPace] = [:]
 
     /// Fails if the prefix has no rollout.
-    init(_ rollouts: Rollouts, prefix: String, _ options: WaitOptions, _ globals: GlobalOptions)
+    init(_ rollouts: Rollouts, prefix: String, _ loop: WaitLoop, _ globals: GlobalOptions)
         async throws
     {
         self.rollouts = rollouts
         self.globals = globals
-        loop = options.begin()
+        self.loop = loop
         (state, entry) = try await loop.retrying {
-            try await rollouts.find(prefix, isWaiting: options.wait, globals)
+            try await rollouts.find(prefix, isWaiting: loop.limit.duration > .zero, globals)
         }
         progress = await Self.progress(of: entry, state, rollouts)
         observeDepartures()
@@ -65,13 +65,16 @@ struct RolloutWait {
         return try await loop.poll {
             let appliedEarlier: Set<RolloutProgress.Reader> = progress.applied
             var ending: RolloutOutcome? = try await refresh()
-            if ending == nil, looksApplied {
+            if ending == nil, progress.verdict == .proven {
                 try await findCrashes(among: appliedEarlier)
                 ending = try await refresh()
             }
-            let success: RolloutOutcome? =
-                progress.isComplete && !departures.isAwaitingReturn ? .applied : nil
-            let outcome: RolloutOutcome? = entry.failures.isEmpty ? success : .failed
+            let outcome: RolloutOutcome? =
+                switch progress.verdict {
+                case .failed: .failed
+                case .pending, .untested: nil
+                case .proven: departures.isAwaitingReturn ? nil : .applied
+                }
             await observeTurns()
             return (ending ?? outcome, summary)
         }
@@ -107,10 +110,8 @@ struct RolloutWait {
         }
     }
 
-    /// Whether the statuses report a success. That of a crashed subscriber still does.
-    var looksApplied: Bool { entry.failures.isEmpty && progress.isComplete }
-
-    /// Makes those of `readers` pending whose leases expire instead of being renewed.
+    /// Makes those of `readers` pending whose leases expire instead of being renewed. The status of a
+    /// crashed subscriber still reports a success.
     mutating func findCrashes(among readers: Set<RolloutProgress.Reader>) async throws {
         let leases = state.leases.filter { !readers.isDisjoint(with: $0.value) }
         for lease in try await LeaseRenewals.expired(among: Set(leases.keys), rollouts.client) {

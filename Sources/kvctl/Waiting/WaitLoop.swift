@@ -5,6 +5,9 @@ import MartletClientCommand
 struct WaitLoop {
     private static let pollInterval: Duration = .milliseconds(500)
 
+    /// For a command without `--wait`: it is over at once.
+    static var once: WaitLoop { WaitLoop(limit: DurationArgument(.zero)) }
+
     let limit: DurationArgument
     let deadline: ContinuousClock.Instant
 

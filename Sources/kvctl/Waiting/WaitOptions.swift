@@ -28,6 +28,6 @@ struct WaitOptions: ParsableArguments {
 
     /// Starts the time limit. Without `--wait`, it is over at once.
     func begin() -> WaitLoop {
-        WaitLoop(limit: wait ? timeout ?? Self.defaultTimeout : DurationArgument(.zero))
+        wait ? WaitLoop(limit: timeout ?? Self.defaultTimeout) : .once
     }
 }

@@ -101,7 +101,7 @@ struct ConsulRolloutTests {
         let record = try #require(try await harness.store.get("martlet/rollouts/to/app/a"))
         let failure: String = #"{"rollout":\#(record.modRevision),"reason":"no"}"#
         try await step("put martlet/rollouts/refusals/app/a/other \(failure)", gives: "1")
-        try await step("rollout widen app/a --to 100%", gives: "3")
+        try await step("rollout widen app/a --to 100% --no-require-applied", gives: "3")
         #expect(try kvctl("rollout list").contains("0 of 1 applied"))
         try await step("rollout promote app/a --wait --timeout \(hangLimitSeconds)s", gives: "3")
         #expect(try kvctl("get app/a --raw") == "3")

@@ -87,7 +87,7 @@ struct RolloutReaderTests {
         try await eventually("it has the old value again") { harness.read("limit") == "10" }
 
         // Retrying the same values fails again, and they are not promoted.
-        _ = try kvctl("rollout", "widen", "config", "--to", "100%")
+        _ = try kvctl("rollout", "widen", "config", "--to", "tier=canary")
         try await eventually("it is stopped again: \(harness.log)") {
             try kvctl("rollout", "status", "config").contains("failed on n1")
         }

@@ -167,7 +167,7 @@ class Page:
         self.until(f"there is {label!r} to click", found)
 
     def accept_untested(self):
-        """Ticks the box that the promotion of untested values requires."""
+        """Ticks the box that promoting or spreading untested values requires."""
         self.until("it asks", lambda: self.all("dialog #untested"))[0].click()
 
     def write(self, text):

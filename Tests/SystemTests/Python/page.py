@@ -352,13 +352,16 @@ def gives_new_values_to_some_first(page):
         field.send_keys(to)
         page.click("Save")
 
-    def decide(button, action, to=None):
+    def decide(button, action, to=None, needs_consent=False):
         page.click(button)
         page.until("it asks", lambda: page.all("dialog #reason"))[0].send_keys("as agreed")
         if to:
             field = page.all("dialog #to")[0]
             field.clear()
             field.send_keys(to)
+        if needs_consent:
+            page.accept_untested()
+        assert bool(page.all("dialog #untested")) == needs_consent
         page.click(action, within="dialog")
 
     start("some of them")
@@ -381,7 +384,7 @@ def gives_new_values_to_some_first(page):
     page.shows("#view", "Failed on web-3: <b>too small")
     page.shows("#view", "Stopped after a failure")
     assert not [button for button in page.texts("#view button") if button == "Promote …"]
-    decide("Retry …", "Apply", "50%")
+    decide("Retry …", "Apply", "50%", needs_consent=True)
     page.shows("#view", "1 staged value for 50%")
     page.until("nobody refuses it now", lambda: "Failed on" not in page.text("#view"))
     decide("Widen …", "Apply", "20%")

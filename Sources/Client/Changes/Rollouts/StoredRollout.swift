@@ -28,12 +28,15 @@ package struct StoredRollout: Sendable {
 
     package var isStopped: Bool { rollout.stopsOnFailure && !failures.isEmpty }
 
+    package var firstFailure: String? {
+        failures.first.map { "\($0.instance) failed to apply the staged values (\($0.reason))" }
+    }
+
     /// The first failure and the operator's choices; nil without a failure.
     package var failureAdvice: String? {
         let prefix: String = rollout.prefix.quoted
-        return failures.first.map { failure in
-            "\(failure.instance) failed to apply the staged values (\(failure.reason)); retry "
-                + "with kvctl rollout widen \(prefix) --to \(rollout.target), or end the "
+        return firstFailure.map {
+            "\($0); retry with kvctl rollout widen \(prefix) --to \(rollout.target), or end the "
                 + "rollout: kvctl rollout abort \(prefix)"
         }
     }
@@ -115,18 +118,26 @@ extension KeyStore {
     }
 
     /// Changes the target. The record gets a new revision, which supersedes earlier failure reports.
-    package func widen(_ stored: StoredRollout, to target: RolloutTarget) async throws {
+    ///
+    /// - Parameter approve: throws if the values must not reach further subscribers. A retry needs no
+    ///   approval.
+    package func widen(
+        _ stored: StoredRollout, to target: RolloutTarget, approve: () async throws -> Void
+    ) async throws {
         try stored.checkIsComplete()
-        // A stopped rollout reaches no subscriber, so any target is allowed.
+        // A stopped rollout reaches no subscriber, so none loses the staged values.
         guard target.covers(stored.rollout.target) || stored.isStopped else {
             throw ChangeError(
                 "the new target must include the current one, \(stored.rollout.target); choose a "
                     + "larger percentage or fewer labels. To revert all subscribers: kvctl rollout "
                     + "abort \(stored.rollout.prefix.quoted)")
         }
+        let isRetry: Bool = stored.rollout.target.covers(target)
+        if !isRetry { try await approve() }
         var rollout: Rollout = stored.rollout
         rollout.target = target
-        _ = try await put(rollout, over: stored.revision)
+        _ = try await put(
+            rollout, over: stored.revision, if: isRetry ? [] : stored.hasNoNewFailures)
     }
 
     /// Deletes the rollout, so that all subscribers see the stable values.

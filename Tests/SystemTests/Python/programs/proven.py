@@ -189,6 +189,14 @@ def canaries(martlet: Martlet) -> None:
     martlet.kvctl(*"rollout start app/v crash --to 100%".split())
     text = martlet.kvctl(*"rollout status app/v --wait".split(), check=False).stdout
     assert re.search(r"changed: app/v, by \S+@\S+ \(unverified\)", text) and "rollout abort app/v" in text, text
+    result = martlet.kvctl(*WAIT, check=False)
+    assert result.returncode == 1 and "a canary rollout has stopped: " in result.stderr, result
+    martlet.kvctl(*"rollout abort app/v".split())
+
+    # A canary of another program that reads the same key is not this application's concern.
+    background(martlet, "other", *"watch app/v --as other -- sh -c".split(), "! grep crash")
+    assert martlet.kvctl(*"rollout start app/v crash --to name=other --wait".split(), check=False).returncode == 1
+    martlet.kvctl(*WAIT)
 
 
 def reloads(martlet: Martlet) -> None:

@@ -31,8 +31,8 @@ def evaluate(page: Page, function: str, *arguments: object) -> object:
     if not page.is_loaded:
         page.load("#/rules")
     return page.evaluate(f"""async (...values) => {{
-        const names = ['applications', 'bytes', 'instances', 'listing', 'prefixdiff', 'readers', 'rollouts',
-            'subscribers', 'targets', 'undo'];
+        const names = ['applications', 'bytes', 'canaries', 'instances', 'listing', 'prefixdiff', 'readers',
+            'rollouts', 'subscribers', 'targets', 'undo'];
         const ui = Object.assign({{}}, ...await Promise.all(names.map((name) => import(`./${{name}}.js`))));
         return ({function})(...values);
     }}""", *arguments)
@@ -62,6 +62,36 @@ def widenings(page: Page) -> None:
         swift = kvctl("rollout", "widen", "key", "--to", target).returncode == 0
         script = evaluate(page, "(...texts) => ui.covers(...texts.map(ui.parseTarget))", target, former)
         assert swift == script == expected, (former, target, swift, script)
+
+
+def verdicts(page: Page) -> None:
+    def arrange(status: dict | None, has_failed: bool) -> None:
+        revision = stage(json.dumps({"to": "name=web"}))
+        stored = re.sub(r"\b0\b", str(revision), json.dumps(status))
+        replace("martlet/instances/", {"web/key": stored} if status else {"other/elsewhere": '{"revision":1}'})
+        if has_failed:
+            put("martlet/rollouts/refusals/key/web", json.dumps({"rollout": revision, "reason": "crash"}))
+
+    # The verdicts with which each command succeeds.
+    always = "proven", "untested", "pending", "failed"
+    commands = {
+        "status key --wait --timeout 0s": ["proven"], "promote key --dry-run": ["proven"],
+        "widen key --to 100%": ["proven", "untested"], "widen key --to 100% --no-require-applied": always,
+        "widen key --to name=web": always,
+    }
+    for status, has_failed, expected in cases.VERDICTS:
+        for command, passing in commands.items():
+            arrange(status, has_failed)
+            result = kvctl("rollout", *command.split())
+            assert (result.returncode == 0) == (expected in passing), (status, has_failed, result)
+        arrange(status, has_failed)
+        script = evaluate(page, """async () => {
+            const rollout = await ui.withAllValues((await ui.readRollouts())[0]);
+            const { verdict } = ui.progressOf(rollout, await ui.readReports());
+            return [verdict, ui.allowsWidening(verdict)];
+        }""")
+        assert script == [expected, expected in commands["widen key --to 100%"]], (status, has_failed, script)
+    replace("martlet/", {})
 
 
 def selections(page: Page) -> None:
@@ -173,4 +203,4 @@ def comparisons(page: Page) -> None:
         assert swift == script == expected, (source, destination, keys, result, script)
 
 
-run([targets, widenings, selections, rollouts, instances, applications, readers, comparisons], globals())
+run([targets, widenings, verdicts, selections, rollouts, instances, applications, readers, comparisons], globals())

@@ -14,6 +14,16 @@ WIDENINGS = [
     ("a=1, b=2", "b=2", True), ("a=1", "a=1,b=2", False), ("a=1", "a=2", False),
 ]
 
+# The status of a subscriber whose rollout is for name=web, if it runs; whether it has reported a failure; and the
+# verdict. 0 stands for the rollout's revision.
+APPLIED = {"revision": 0, "inRollout": True, "rollouts": [0], "unaffectedBy": []}
+VERDICTS = [
+    (APPLIED, False, "proven"), (None, False, "untested"), ({"revision": 1}, False, "pending"),
+    (APPLIED | {"unready": True}, False, "pending"), (APPLIED | {"rollouts": [1]}, False, "pending"),
+    (APPLIED | {"rollouts": [], "unread": [0]}, False, "pending"), ({"revision": 1}, True, "failed"),
+    (None, True, "failed"),
+]
+
 SUBSCRIBERS = {"web-1": {"region": "eu"}, "web-2": {"region": "eu", "tier": "a"}, "web-3": {}, "wéb": {"tier": "a"}}
 # A target, a salt, and the subscribers that they select.
 SELECTIONS = [
