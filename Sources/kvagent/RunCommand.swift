@@ -122,6 +122,7 @@ struct RunCommand: AsyncParsableCommand {
         var settings: AgentSettings = try settings(client, log)
         if once.isRequested {
             settings.machine.address = address ?? AdvertisedAddress.guess(toward: client.endpoints)
+            settings.isOneShot = true
             settings.isBesideAgent = StateLock(directory: settings.stateDirectory).isHeld
             let dns: NameService = Self.nameService(client, settings, log)
             let agent = Agent(

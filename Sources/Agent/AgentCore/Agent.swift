@@ -121,7 +121,7 @@ package actor Agent {
             atPath: settings.stateDirectory, withIntermediateDirectories: true)
         return await withTaskGroup(of: Void.self) { group in
             group.addTask { await self.sources.templateFiles.run() }
-            group.addTask { await self.templates.run(isOneShot: true) }
+            group.addTask { await self.templates.run() }
             group.addTask { await self.followInstances() }
             defer { group.cancelAll() }
             while true {

@@ -24,6 +24,9 @@ package struct AgentSettings: Sendable {
     package var trustsStore = false
     /// The directory of the agent's state files.
     package var stateDirectory: String
+    /// True for `--once` and `--dry-run`. Such a run reports no status, and ignores earlier texts of the
+    /// templates and what a reload command does to its files.
+    package var isOneShot: Bool = false
     /// True for a one-shot run while an agent owns the state directory. It leaves the caches and the
     /// node's reports to that agent.
     package var isBesideAgent: Bool = false

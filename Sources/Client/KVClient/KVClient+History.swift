@@ -23,6 +23,13 @@ extension KVClient {
 
     /// Reads a range's revision history, back to the last compaction.
     public func history(of range: KeyRange) async throws(KVClientError) -> KeyHistory {
+        try await history(of: range, since: 1)
+    }
+
+    /// The result has `compactedRevision` only if that is after the first revision.
+    package func history(of range: KeyRange, since first: Int64) async throws(KVClientError)
+        -> KeyHistory
+    {
         var history = KeyHistory()
         var request = Etcd.RangeRequest.keys(range)
         request.sortTarget = .mod
@@ -33,11 +40,11 @@ extension KVClient {
         let lastPut: Int64 = newest.kvs.first?.modRevision ?? 0
         history.revision = newest.header.revision
         var options = WatchOptions(range)
-        options.startRevision = 1
+        options.startRevision = first
         let watch = watch(options)
         var asking: Task<Void, any Error>?
         defer { asking?.cancel() }
-        var delivered: Int64 = 0
+        var delivered: Int64 = first - 1
         while delivered < history.revision {
             // etcd 3.5.1 reports progress ahead of events, so await those that are known to come.
             if asking == nil, max(delivered, history.compactedRevision - 1) >= lastPut {

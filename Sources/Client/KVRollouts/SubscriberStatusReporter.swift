@@ -15,6 +15,9 @@ public actor SubscriberStatusReporter {
         package var isReady: Bool = true
         package var isInApplication: Bool = false
         package var isIdle: Bool = false
+        /// A job takes no change, so it has no status for anybody to wait for. Its failure with staged
+        /// values still stops their rollout.
+        package var isJob: Bool = false
         package var comparison: StagedChange.Comparison = { $0 != $1 }
         /// Whether it still uses an old value of a setting that the second variant changes.
         package var isOutdated: StagedChange.Comparison = { _, _ in false }
@@ -257,10 +260,10 @@ public actor SubscriberStatusReporter {
         try await publisher.settle(report.key)
     }
 
-    /// Writes the status in the background, unless the subscriber is retired. Before the first
-    /// report, it tells a wait that the subscriber is starting.
+    /// Writes the status in the background, unless the subscriber is retired or a job. Before the
+    /// first report, it tells a wait that the subscriber is starting.
     package func beginPublishing() {
-        guard !isRetired else { return }
+        guard !isRetired, !program.withLock(\.isJob) else { return }
         isPublished = true
         assessProgram()
         publisher.declare(report)

@@ -45,6 +45,12 @@ struct ReaderReport {
     var running: Version?
     var activity: Activity = .following
 
+    /// The revisions whose values it runs or has tried.
+    var revisions: [Int64] {
+        let tried: Version? = if case .rejecting(_, let version) = activity { version } else { nil }
+        return [running, tried].compactMap { $0?.revision }
+    }
+
     static func all(_ statuses: [SubscriberStatus], _ apps: [(name: String, state: Application)])
         -> [ReaderReport]
     {

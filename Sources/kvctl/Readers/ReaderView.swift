@@ -39,6 +39,13 @@ extension Reader {
         Reader(name: name, app: app, labels: labels, state: state, lacks: lacks, cause: cause)
     }
 
+    /// Combines what it reports on two ranges.
+    fileprivate func merged(with other: Reader) -> Reader {
+        var worse: Reader = other.state.rank > state.rank ? other : self
+        worse.lacks = Set(lacks).union(other.lacks).sorted { $0.precedes($1) }
+        return worse
+    }
+
     init(lost name: String, app: String?, lease: Int64, _ globals: GlobalOptions) {
         self.init(
             name: name, app: app, labels: [:], state: .lost,
@@ -66,15 +73,17 @@ struct ReaderView {
     /// Each reader once, by application and name.
     mutating func readers(_ reports: [ReaderReport]) async throws(KVClientError) -> [Reader] {
         var readers: [ReaderReport.Identity: Reader] = [:]
-        for report in reports {
-            for part in scope.parts(in: report.range) {
-                let own: Reader = try await judge(report, in: part)
-                readers.merge([report.identity: own]) { one, other in
-                    var worse: Reader = other.state.rank > one.state.rank ? other : one
-                    worse.lacks = Set(one.lacks).union(other.lacks).sorted {
-                        $0.lexicographicallyPrecedes($1)
-                    }
-                    return worse
+        let groups: [[[UInt8]]: [ReaderReport]] = Dictionary(grouping: reports) {
+            [$0.range.start, $0.range.end]
+        }
+        for (_, group) in groups.sorted(by: {
+            $0.key.joined().lexicographicallyPrecedes($1.key.joined())
+        }) {
+            for part in scope.parts(in: group[0].range) {
+                try await comparison.expect(group.flatMap(\.revisions), in: part)
+                for report in group {
+                    let own: Reader = try await judge(report, in: part)
+                    readers[report.identity] = readers[report.identity]?.merged(with: own) ?? own
                 }
             }
         }

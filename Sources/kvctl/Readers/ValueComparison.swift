@@ -22,20 +22,61 @@ struct ValueComparison {
         var version: ReaderReport.Version?
     }
 
+    /// Up to this many revisions of a range are read one by one. That is cheaper than the range's events,
+    /// for which the server scans all changes of the store.
+    private static let maxSingleReads: Int = 8
+
     private let client: KVClient
     private let revision: Int64
     private var current: [Question: [Data: Etcd.KeyValue]] = [:]
     private var answers: [Question: Difference] = [:]
+    /// For each range, the last revision with the same values as an earlier one.
+    private var equivalents: [Question: [Int64: Int64]] = [:]
+    private var compactedRevision: Int64 = 0
+    private var changeHistories: [Question: RecordedChanges] = [:]
 
     init(_ client: KVClient, at revision: Int64) {
         self.client = client
         self.revision = revision
     }
 
+    /// Prepares for questions about these revisions. Readers that have started one after the other report
+    /// different revisions, although the range has not changed between most of them.
+    mutating func expect(_ revisions: [Int64], in range: KeyRange) async throws(KVClientError) {
+        let question = Question(start: range.start, end: range.end)
+        var known: [Int64: Int64] = equivalents[question] ?? [:]
+        let new: [Int64] = Set(revisions).filter { 0 < $0 && $0 < revision && known[$0] == nil }
+            .sorted()
+        guard new.count > Self.maxSingleReads else { return }
+        let history: KeyHistory
+        do throws(KVClientError) {
+            history = try await client.history(of: range, since: new[0])
+        } catch {
+            guard error.kind == .refused(.permissionDenied) else { throw error }
+            equivalents[question] = known.merging(new.map { ($0, $0) }) { $1 }
+            return
+        }
+        compactedRevision = max(compactedRevision, history.compactedRevision)
+        var changes: ArraySlice<Int64> = history.events.map(\.kv.modRevision)[...]
+        for past in new {
+            changes = changes.drop { $0 <= past }
+            known[past] =
+                past < compactedRevision ? past : min((changes.first ?? .max) - 1, revision)
+        }
+        equivalents[question] = known
+    }
+
     /// A version after the revision of the comparison differs only by its staged values.
-    mutating func difference(of version: ReaderReport.Version, in range: KeyRange)
+    mutating func difference(of reported: ReaderReport.Version, in range: KeyRange)
         async throws(KVClientError) -> Difference
     {
+        var version: ReaderReport.Version = reported
+        // Staged values are outside of the range, so only the exact revision has them.
+        if version.rollouts.isEmpty,
+            let same = equivalents[Question(start: range.start, end: range.end)]?[version.revision]
+        {
+            version = ReaderReport.Version(revision: same)
+        }
         let question = Question(start: range.start, end: range.end, version: version)
         if let known = answers[question] { return known }
         var answer: Difference
@@ -56,6 +97,9 @@ struct ValueComparison {
         guard version.revision < revision || !version.rollouts.isEmpty else { return Difference() }
         let now: [Data: Etcd.KeyValue] = try await currentPairs(range)
         guard version.revision > 0 else { return Difference(keys: Array(now.keys)) }
+        guard version.revision >= compactedRevision else {
+            return try await recordedChanges(range, now).difference(since: version.revision)
+        }
         do throws(KVClientError) {
             let staged: [Data: Data] = try await stagedValues(of: version, in: range)
             let then: [Data: Etcd.KeyValue] = try await pairs(range, at: version.revision, now)
@@ -69,7 +113,7 @@ struct ValueComparison {
                 return Difference(
                     keys: Array(now.keys), doubt: "its values are from before a restore")
             }
-            return try await differenceInHistory(since: version.revision, range, now)
+            return try await recordedChanges(range, now).difference(since: version.revision)
         }
     }
 
@@ -137,36 +181,19 @@ struct ValueComparison {
         return values
     }
 
-    /// After a compaction, only the change history has earlier values.
-    private func differenceInHistory(
-        since past: Int64, _ range: KeyRange, _ now: [Data: Etcd.KeyValue]
-    ) async throws(KVClientError) -> Difference {
+    private mutating func recordedChanges(_ range: KeyRange, _ now: [Data: Etcd.KeyValue])
+        async throws(KVClientError) -> RecordedChanges
+    {
+        let question = Question(start: range.start, end: range.end)
+        if let known = changeHistories[question] { return known }
         var records: [Etcd.ChangeRecord] = []
         do throws(KVClientError) {
             records = try await client.changeHistory(of: range).changes
         } catch {
             guard error.kind == .refused(.unimplemented) else { throw error }
         }
-        let changes: [Data: [Etcd.ChangeRecord]] = Dictionary(
-            grouping: records.filter { $0.kv.modRevision <= revision }, by: \.kv.key)
-        var result = Difference()
-        for key in Set(now.keys).union(changes.keys) where !key.starts(with: ReservedKeys.instances)
-        {
-            let own: [Etcd.ChangeRecord] = changes[key] ?? []
-            switch PastValue(at: past, own, present: now[key]) {
-            case .absent: if now[key] != nil { result.keys.append(key) }
-            case .value(let pair): if pair.value != now[key]?.value { result.keys.append(key) }
-            case .unknown:
-                let hasChanged: Bool = own.contains {
-                    $0.kv.modRevision > past && (!$0.hasPrevKv || $0.prevKv.value != $0.kv.value)
-                }
-                if hasChanged {
-                    result.keys.append(key)
-                } else {
-                    result.doubt = "the store no longer has the values of its revision"
-                }
-            }
-        }
-        return result
+        let changes = RecordedChanges(records.filter { $0.kv.modRevision <= revision }, now: now)
+        changeHistories[question] = changes
+        return changes
     }
 }

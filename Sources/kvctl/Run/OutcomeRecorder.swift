@@ -20,10 +20,13 @@ struct OutcomeRecorder {
     private let reporters: [SubscriberStatusReporter]
     private var isReady: Bool = true
 
-    init(_ source: ConfigurationSource, isInApplication: Bool) {
+    init(_ source: ConfigurationSource, isInApplication: Bool, isJob: Bool) {
         reporters = source.subscriptions.map(\.reports)
         for reporter in reporters {
-            reporter.describeProgram { $0.isInApplication = isInApplication }
+            reporter.describeProgram {
+                $0.isInApplication = isInApplication
+                $0.isJob = isJob
+            }
         }
         let (stream, outcomes) = AsyncStream<Outcome>.makeStream(
             bufferingPolicy: .bufferingNewest(Self.maxPending))

@@ -68,7 +68,7 @@ struct ProgramRunner {
         }
         probes = options.rolling.probes.map { _ in ProbeStatus() }
         events = ProgramEvents(debounce: options.debounce?.duration)
-        recorder = OutcomeRecorder(source, isInApplication: application != nil)
+        recorder = OutcomeRecorder(source, isInApplication: application != nil, isJob: options.once)
         delivery = ProgramDelivery(options)
     }
 

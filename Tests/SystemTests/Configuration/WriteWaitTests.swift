@@ -15,7 +15,10 @@ struct WriteWaitTests {
 
     @Test(
         "the status and every wait know all readers, and a turn drains an agent's instance",
-        arguments: ["rejections", "commands", "shared_names", "lost_instances", "drains"])
+        arguments: [
+            "rejections", "jobs", "many_revisions", "commands", "shared_names", "lost_instances",
+            "drains",
+        ])
     func readers(name: String) throws {
         try PythonScript.check("programs/readers.py", [name, PythonScript.programs])
     }

@@ -25,11 +25,14 @@ final class KeyWatches {
     /// Rises when an operator asks to try denied prefixes again.
     var retryCount: Int = 0
 
-    init(_ client: KVClient, as subscriber: Subscriber, origins: SavedValues, log: Logger) {
+    init(
+        _ client: KVClient, as subscriber: Subscriber, isJob: Bool, origins: SavedValues,
+        log: Logger
+    ) {
         self.client = client
         self.origins = origins
         self.log = log
-        reports = RolloutReports(client, of: subscriber, log: log)
+        reports = RolloutReports(client, of: subscriber, isJob: isJob, log: log)
         feed = RolloutFeed(client, for: subscriber) {
             log.info("cannot read rollouts, so templates use the stable values: \($0)")
         }

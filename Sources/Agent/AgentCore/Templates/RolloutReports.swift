@@ -22,6 +22,7 @@ final class RolloutReports {
 
     private let client: KVClient
     private let subscriber: Subscriber
+    private let isJob: Bool
     private let publisher: StatusPublisher
     private let log: Logger
     private var accounts: [Prefix: Account] = [:]
@@ -35,9 +36,10 @@ final class RolloutReports {
     /// Many agents never get the permission to report, but it may also come back.
     private var denials: [Prefix: (backoff: Backoff, nextAttempt: ContinuousClock.Instant)] = [:]
 
-    init(_ client: KVClient, of subscriber: Subscriber, log: Logger) {
+    init(_ client: KVClient, of subscriber: Subscriber, isJob: Bool, log: Logger) {
         self.client = client
         self.subscriber = subscriber
+        self.isJob = isJob
         self.log = log
         publisher = StatusPublisher(client, of: subscriber)
     }
@@ -46,6 +48,7 @@ final class RolloutReports {
         let reporter = SubscriberStatusReporter(
             client, of: subscriber, range: String(decoding: prefix, as: UTF8.self),
             reader: "templates", publisher: publisher)
+        reporter.describeProgram { [isJob] in $0.isJob = isJob }
         accounts[prefix] = Account(reporter: reporter)
         return reporter
     }

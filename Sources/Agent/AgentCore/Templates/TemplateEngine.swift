@@ -21,7 +21,6 @@ package actor TemplateEngine {
     private let guardedFiles: GuardedInstanceFiles
     /// Nil until the engine runs, because a dry run must not change any file.
     private var deployer: FileDeployer?
-    private var isOneShot: Bool = false
     private var templates: [String: WatchedTemplate] = [:]
     /// The last text of each template whose file was loaded, by its `textIdentity`.
     private var validTexts: SavedValues
@@ -56,7 +55,7 @@ package actor TemplateEngine {
         self.log = log
         keys = KeyWatches(
             client, as: Subscriber(name: settings.machine.node, labels: settings.labels),
-            origins: saved("key-origins"), log: log)
+            isJob: settings.isOneShot, origins: saved("key-origins"), log: log)
         validTexts = saved("valid-templates")
         guardedFiles = GuardedInstanceFiles(
             directory: settings.stateDirectory, isReadOnly: settings.isBesideAgent, log: log)
@@ -64,15 +63,11 @@ package actor TemplateEngine {
     }
 
     /// Runs until the task is cancelled.
-    ///
-    /// - Parameter isOneShot: ignores what a reload command does to its files, and earlier texts of
-    ///   the templates.
-    func run(isOneShot: Bool = false) async {
+    func run() async {
         let deployer = FileDeployer(
             FileRecordStore(directory: settings.stateDirectory, isReadOnly: settings.isBesideAgent),
             log: log)
         self.deployer = deployer
-        self.isOneShot = isOneShot
         hosts = HostAddresses { host in Task { await self.addressesChanged(host: host) } }
         scanner.observe { await self.filesChanged($0) }
         scanner.watch(localInputs)
@@ -203,7 +198,7 @@ package actor TemplateEngine {
         while (try? await Task.sleep(for: Self.pollInterval)) != nil {
             await recordValidTexts()
             for name in Set(templates.values.flatMap(\.hosts)) { _ = hosts.addresses(of: name) }
-            for path in templates.keys where !isOneShot {
+            for path in templates.keys where !settings.isOneShot {
                 await deployer?.detectOverwrite(of: path)
             }
         }
@@ -256,7 +251,7 @@ package actor TemplateEngine {
         let emptyServices: EmptyServiceGuard = watched.emptyServices
         let inputs = WatchedTemplate.Inputs(
             catalog: catalog, isAfterOutage: catalogState.isAfterOutage,
-            validText: isOneShot ? nil : validTexts.values[identity]
+            validText: settings.isOneShot ? nil : validTexts.values[identity]
         ) { [keys, hosts, settings, scanner] in
             TemplateView($0, keys.cache, $1, hosts, on: settings.machine, files: scanner.files)
         }
@@ -365,7 +360,7 @@ package actor TemplateEngine {
         -> String?
     {
         // A single run has done its job with those instances, and has logged a warning.
-        if let retention = watched.retention, !isOneShot { return retention }
+        if let retention = watched.retention, !settings.isOneShot { return retention }
         guard !watched.localInputs.contains(where: scanner.files.isBeingWritten) else {
             return "waiting for the template, or a file that it reads, to stop changing"
         }
@@ -399,7 +394,7 @@ package actor TemplateEngine {
                 let isDeployed: Bool = schedule.hasRendered(path) && pass.definitions[path] == nil
                 let file: FileDeployer.Status? = isDeployed ? await deployer?.status(of: path) : nil
                 let isOverwritten: Bool =
-                    isOneShot ? false : await deployer?.detectOverwrite(of: path) == true
+                    settings.isOneShot ? false : await deployer?.detectOverwrite(of: path) == true
                 status.append(
                     TemplateStatus(
                         of: watched, file: file,

@@ -9,9 +9,12 @@ import os
 import re
 import shlex
 import signal
+import subprocess
 from pathlib import Path
 
 from agent.starts import define
+from harness import HANG_SECONDS
+from harness.gateway import Gateway
 from harness.martlet import Martlet, run_scenario
 from harness.processes import wait_for
 from programs.write_waits import WAIT, background, kvctl, result_of, runs, scale_to_zero, start, states
@@ -55,6 +58,46 @@ def rejections(martlet: Martlet) -> None:
     assert "pending: proxy" in kvctl(martlet, "del /shop/w --wait --timeout 1s", 4)
     assert wait_for(lambda: "waits for missing data" in kvctl(martlet, "rollout status /shop/w"))
     assert view(martlet, "/shop/v")["proxy"] == ["up_to_date"]
+
+
+def jobs(martlet: Martlet) -> None:
+    """A job gets the staged values, and leaves no status. Its failure stops the rollout."""
+    kvctl(martlet, "put /shop/v 1")
+    kvctl(martlet, "rollout start /shop/v 2 --to 100%")
+    store = Gateway(martlet.members["store"])
+    template = {"contents": '{{key "/shop/v"}}', "destination": str(Path("v").resolve())}
+    define(martlet, "job/templates/v.json", {"template": template})
+    before = store.call("kv/range", key="AA==")["header"]["revision"]
+    assert kvctl(martlet, "run /shop/ --as job --once -- printenv V") == "2\n"
+    subprocess.run(martlet.agent_command("job", "--once"), capture_output=True, check=True, timeout=HANG_SECONDS)
+    assert Path("v").read_text() == "2"
+    assert store.call("kv/range", key="AA==")["header"]["revision"] == before
+
+    define(martlet, "job/templates/v.json", {"template": template | {"check": "! grep 2 {{.src}}"}})
+    Path("v").unlink()
+    subprocess.run(martlet.agent_command("job", "--once"), capture_output=True, check=True, timeout=HANG_SECONDS)
+    assert Path("v").read_text() == "1" and "failed on job" in kvctl(martlet, "rollout status") and not view(martlet)
+
+
+def many_revisions(martlet: Martlet) -> None:
+    """Among many readers, each gets the answer that it gets alone."""
+    store = Gateway(martlet.members["store"])
+    steps = ["put /shop/v 1", "put /shop/w 1", "put /shop/v 2", "put /shop/brief 1", "del /shop/brief", "put /shop/v 1",
+             "put /shop/v 1", "del /shop/w", "put /shop/w 2"]
+    lacks = [["w"], ["w"], ["v", "w"], ["brief", "v", "w"], ["v", "w"], ["w"], ["w"], ["w"], []]
+    expected, statuses = {}, {}
+    for step, keys in zip(steps, lacks, strict=True):
+        kvctl(martlet, step)
+        after = int(store.write("", {"other": step}))
+        for revision in after - 1, after:
+            statuses[f"r{revision}//shop/"] = json.dumps({"revision": revision})
+            expected[f"r{revision}"] = ["pending" if keys else "up_to_date", *(f"/shop/{key}" for key in keys)]
+    last = int(store.write("martlet/instances/", statuses))
+    assert view(martlet) == expected
+    # The first compaction is at the deletion, and the second after all readers.
+    for revision in last - 10, last:
+        kvctl(martlet, f"compaction {revision}")
+        assert view(martlet) == expected, revision
 
 
 def commands(martlet: Martlet) -> None:
@@ -245,4 +288,4 @@ def drains(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(rejections, commands, shared_names, lost_instances, drains)
+    run_scenario(rejections, jobs, many_revisions, commands, shared_names, lost_instances, drains)
