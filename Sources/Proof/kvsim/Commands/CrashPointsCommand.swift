@@ -14,8 +14,17 @@ struct CrashPointsCommand: ParsableCommand {
     @Option(help: "Run only the crash point with this number.")
     var only: Int?
 
+    @Option(help: "Run only the crash points whose numbers are multiples of this.")
+    var stride: Int = 1
+
     @Flag(help: "With --only, print every event.")
     var trace = false
+
+    func validate() throws {
+        guard jobs > 0, stride > 0 else {
+            throw ValidationError("--jobs and --stride must be at least 1.")
+        }
+    }
 
     func run() throws {
         let points = CrashPoints()
@@ -32,16 +41,20 @@ struct CrashPointsCommand: ParsableCommand {
         for part in points.summary { print("\(part.points) points: \(part.name)") }
         let broken = Mutex(0)
         // Each process first enumerates the points, which costs as much as running ten of them.
-        let workers = Workers(mode: .crashPoints, jobs: jobs, seedsPerProcess: 250)
-        workers.run(0..<UInt64(points.count)) { report in
+        let workers = Workers(
+            mode: .crashPoints, arguments: ["--stride", "\(stride)"], jobs: jobs,
+            seedsPerProcess: 250)
+        let selected: Int = (points.count - 1) / stride + 1
+        workers.run(0..<UInt64(selected)) { [stride] report in
             guard let violation = report.violation else { return }
             broken.withLock { $0 += 1 }
-            print("point \(report.seed): \(violation.check): \(violation.detail)")
-            print("  \(points.label(Int(report.seed)))")
-            print("  kvsim crash-points --only \(report.seed) --trace")
+            let number: Int = Int(report.seed) * stride
+            print("point \(number): \(violation.check): \(violation.detail)")
+            print("  \(points.label(number))")
+            print("  kvsim crash-points --only \(number) --trace")
         }
         let count = broken.withLock { $0 }
-        print("\(points.count) crash points, \(count) with a violation")
+        print("\(selected) of \(points.count) crash points, \(count) with a violation")
         if count > 0 { throw ExitCode(1) }
     }
 }

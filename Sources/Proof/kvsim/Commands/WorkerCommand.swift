@@ -13,6 +13,8 @@ struct WorkerCommand: ParsableCommand {
     @Option var mode = Workers.Mode.seeds
     @Option var from: UInt64
     @Option var seeds: UInt64
+    /// The distance between the crash points of consecutive seeds.
+    @Option var stride: Int = 1
     @OptionGroup var options: ScenarioOptions
 
     func run() {
@@ -23,7 +25,8 @@ struct WorkerCommand: ParsableCommand {
             var report: SeedReport =
                 mode == .fleet
                 ? SeedReport(fleetCase: seed, FleetCases[Int(seed)].run(listener: nil))
-                : SeedReport(points?.run(Int(seed)) ?? options.run(seed: seed))
+                : SeedReport(points?.run(Int(seed) * stride) ?? options.run(seed: seed))
+            report.seed = seed
             report.processorMicroseconds =
                 UInt64(clock() - start) * 1_000_000 / UInt64(CLOCKS_PER_SEC)
             // Write unbuffered, because the next seed may crash this process.

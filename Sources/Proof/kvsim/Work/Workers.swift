@@ -40,16 +40,23 @@ struct Workers: Sendable {
         report: @escaping @Sendable (SeedReport) -> Void
     ) {
         let next = Mutex(seeds.lowerBound)
-        DispatchQueue.concurrentPerform(iterations: jobs) { _ in
-            while !stop() {
-                let first = next.withLock { value in
-                    defer { value += seedsPerProcess }
-                    return value
+        let threads = DispatchGroup()
+        for _ in 0..<jobs {
+            threads.enter()
+            // Under root, Dispatch's threads reset the nice value, which their children inherit.
+            Thread.detachNewThread {
+                defer { threads.leave() }
+                while !stop() {
+                    let first: UInt64 = next.withLock { value in
+                        defer { value += seedsPerProcess }
+                        return value
+                    }
+                    guard first < seeds.upperBound else { return }
+                    runChunk(first..<min(first + seedsPerProcess, seeds.upperBound), report)
                 }
-                guard first < seeds.upperBound else { return }
-                runChunk(first..<min(first + seedsPerProcess, seeds.upperBound), report)
             }
         }
+        threads.wait()
     }
 
     private func runChunk(_ seeds: Range<UInt64>, _ report: (SeedReport) -> Void) {
