@@ -79,6 +79,9 @@ static const unsigned char effects_js[] = {
 static const unsigned char events_js[] = {
 #embed "Files/events.js"
 };
+static const unsigned char fleet_js[] = {
+#embed "Files/fleet.js"
+};
 static const unsigned char focus_js[] = {
 #embed "Files/focus.js"
 };
@@ -273,6 +276,7 @@ static const martlet_web_asset assets[] = {
     ASSET(editor, js),
     ASSET(effects, js),
     ASSET(events, js),
+    ASSET(fleet, js),
     ASSET(focus, js),
     ASSET(follow, js),
     ASSET(gateway, js),

@@ -8,6 +8,7 @@ import { fromAddress, toAddress } from './bytes.js';
 import { pendingSteps, removePending } from './changeset.js';
 import { ask, button, el, plural, show as fill } from './dom.js';
 import { discardDrafts, hasDrafts } from './editor.js';
+import { followFleet, forgetFleet } from './fleet.js';
 import { keepFocus } from './focus.js';
 import { ignoreRepeatedGestures } from './gestures.js';
 import { logOut, token, userName } from './login.js';
@@ -74,7 +75,9 @@ function show() {
 /** Opens the view anew with the permissions of the present user. */
 async function start() {
   removeEventListener('hashchange', show);
+  forgetFleet();
   await loadPermissions();
+  followFleet();
   await followMarks();
   fill(document.getElementById('user'), token() !== null && [userName(), button('Log out', leave)]);
   current?.view.close();

@@ -3,17 +3,15 @@
 import { concat, keyText, prefixRange, startsWith, textOf, toBase64, utf8 } from './bytes.js';
 import { shellWord } from './commands.js';
 import { button, el } from './dom.js';
+import { followedPairs } from './fleet.js';
 import { call } from './gateway.js';
 import { readKey } from './listing.js';
-import { pairOf } from './memory.js';
-import { mayRead, mayWrite, notPermitted, readableParts, readPermitted } from './permissions.js';
+import { mayRead, mayWrite, notPermitted, readableParts } from './permissions.js';
 import { appsPrefix } from './reserved.js';
 import { confirmAndUndo } from './revert.js';
 import { readRecord } from './rollouts.js';
 import { prefixSpan } from './spans.js';
 import { isSame, readSuspects } from './undo.js';
-
-const keysRead = 10000;
 
 /**
  * @typedef {object} Application
@@ -46,8 +44,7 @@ const lists = (prefixes, prefix) => !Array.isArray(prefixes) || prefixes.include
 export async function readApplications(signal) {
   const applications = new Map();
   const statuses = new Map();
-  const { kvs } = await readPermitted(prefixSpan(appsPrefix), { limit: keysRead }, signal);
-  for (const { key, value, mod_revision: written } of kvs.map(pairOf)) {
+  for (const { key, value, mod_revision: written } of await followedPairs(appsPrefix, signal)) {
     const [name, kind, id] = keyText(key.subarray(appsPrefix.length)).split('/');
     const root = key.subarray(0, key.indexOf(0x2f, appsPrefix.length) + 1);
     if (!applications.has(name)) applications.set(name, { name, root, instances: [], lost: [], changed: [] });

@@ -13,7 +13,7 @@ import { ReaderList, readersOf } from './readers.js';
 import { redraw } from './redraw.js';
 import { RolloutControl, rolloutName, rolloutState } from './rolloutcontrol.js';
 import { readRolloutOf } from './rollouts.js';
-import { readReports, reads, rejectionsIn } from './subscribers.js';
+import { followedReports, reads, rejectionsIn } from './subscribers.js';
 import { isSecret } from './secrets.js';
 import { comparison } from './value.js';
 import { checkValue } from './valuecheck.js';
@@ -118,7 +118,7 @@ export class KeyStatus {
     try {
       const [wills, rollout, lock, applications, reports, rule] = await Promise.all([
         willsOf([this.key], this.signal), readRolloutOf(this.key, this.signal), readLockOf(this.key, this.signal),
-        readApplications(this.signal), readReports(this.signal), describeRule(this.key),
+        readApplications(this.signal), followedReports(this.signal), describeRule(this.key),
       ]);
       const failures = await readFailuresWith(this.key, this.kv, applications, this.signal);
       if (round !== this.round) return;

@@ -81,9 +81,9 @@ function valueBetween(earlier, next) {
 }
 
 /** All pairs with a prefix, as they are (0) or were at a revision. */
-export async function pairs(prefix, revision, signal = null, serializable = false) {
+export async function pairs(prefix, revision, signal = null) {
   const found = [];
-  let request = { ...prefixRange(prefix), limit: pairsAtOnce, revision: String(revision), serializable };
+  let request = { ...prefixRange(prefix), limit: pairsAtOnce, revision: String(revision) };
   for (;;) {
     const answer = await call('kv/range', request, signal);
     for (const kv of answer.kvs ?? []) found.push(pairOf(kv));

@@ -10,7 +10,7 @@ import { rolloutsPrefix } from './reserved.js';
 import { RolloutControl, rolloutName, rolloutState } from './rolloutcontrol.js';
 import { readRollouts } from './rollouts.js';
 import { prefixSpan } from './spans.js';
-import { readReports, rejectionsIn } from './subscribers.js';
+import { followedReports, rejectionsIn } from './subscribers.js';
 
 const keysNamed = 10;
 
@@ -42,7 +42,7 @@ export class RolloutList {
 
   async refresh(signal) {
     const [rollouts, reports, applications] =
-      await Promise.all([readRollouts(signal), readReports(signal), readApplications(signal)]);
+      await Promise.all([readRollouts(signal), followedReports(signal), readApplications(signal)]);
     const stopped = applications.filter(stopCauseOf);
     const others = applications.filter((each) => !stopCauseOf(each));
     const draw = (each) => applicationView(each, this.page, (action) => this.#act(action));

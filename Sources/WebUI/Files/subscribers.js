@@ -1,9 +1,10 @@
 // The statuses that subscribers report, as in SubscriberStatus.swift.
 
 import { isEqual, keyText, startsWith, textOf, toBase64, utf8 } from './bytes.js';
+import { followedPairs, freshPairs } from './fleet.js';
 import { mayRead } from './permissions.js';
 import { instancesPrefix } from './reserved.js';
-import { readBelow, readRecord } from './rollouts.js';
+import { readRecord } from './rollouts.js';
 import { prefixSpan } from './spans.js';
 
 /**
@@ -30,12 +31,11 @@ import { prefixSpan } from './spans.js';
 export const mayReadReports = () => mayRead(prefixSpan(instancesPrefix));
 
 /**
- * @param {AbortSignal | null} signal
- * @returns {Promise<Report[]>}
+ * @param {import('./follow.js').Pair[]} pairs
+ * @returns {Report[]}
  */
-export async function readReports(signal = null) {
-  const { found } = await readBelow(instancesPrefix, signal);
-  return found.flatMap(({ key, value, lease }) => {
+function reportsIn(pairs) {
+  return pairs.flatMap(({ key, value, lease }) => {
     const path = key.subarray(instancesPrefix.length);
     const [name, label] = (textOf(path) ?? '').split(/\/(.*)/s);
     const record = readRecord(value);
@@ -46,6 +46,20 @@ export async function readReports(signal = null) {
     return { ...record, name, reader, title, range: utf8(range), lease };
   });
 }
+
+/**
+ * For a decision.
+ * @param {AbortSignal | null} signal
+ * @returns {Promise<Report[]>}
+ */
+export const readReports = async (signal = null) => reportsIn(await freshPairs(instancesPrefix, signal));
+
+/**
+ * For display.
+ * @param {AbortSignal | null} signal
+ * @returns {Promise<Report[]>}
+ */
+export const followedReports = async (signal = null) => reportsIn(await followedPairs(instancesPrefix, signal));
 
 /**
  * @param {Report} report
