@@ -353,7 +353,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }}: a change has stopped at {{ $value }} application(s) or subscriber(s). Run kvctl doctor."
+          summary: "{{ $labels.job }}: a change has stopped at {{ $value }} application(s) or reader(s). Run kvctl doctor."
 
       # An ordinary slow start stalls a change for up to five minutes.
       - alert: MartletRollingChangeStalled
@@ -363,6 +363,15 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }}: the rolling change of {{ $value }} application(s) cannot proceed. Run kvctl doctor."
+
+      # A host that reboots is back sooner.
+      - alert: MartletLostReaders
+        expr: max by (job) (max_over_time(martlet_lost_readers{job=~".*(martlet|etcd).*"}[1m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} reader(s) have vanished and may still serve old values. Run kvctl readers."
 
   # The agents' job must have "kvagent" in its name, and neither "martlet" nor "etcd".
   - name: martlet-agents

@@ -448,7 +448,7 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: {severity: warning, job: martlet}
-            exp_annotations: {summary: "martlet: a change has stopped at 1 application(s) or subscriber(s). Run kvctl doctor."}
+            exp_annotations: {summary: "martlet: a change has stopped at 1 application(s) or reader(s). Run kvctl doctor."}
       - {alertname: MartletRollingChangeStopped, eval_time: 10m}
       - {alertname: MartletRollingChangeStalled, eval_time: 5m}
       - alertname: MartletRollingChangeStalled
@@ -456,6 +456,19 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: martlet}
             exp_annotations: {summary: "martlet: the rolling change of 2 application(s) cannot proceed. Run kvctl doctor."}
+
+  - name: a reader that comes back, and two that stay lost
+    interval: 1m
+    input_series:
+      - {series: 'martlet_lost_readers{job="martlet", instance="a"}', values: 1x9 0x3 2x17}
+      - {series: 'martlet_lost_readers{job="martlet", instance="b"}', values: 1x9 0x3 2x17}
+    alert_rule_test:
+      - {alertname: MartletLostReaders, eval_time: 16m}
+      - alertname: MartletLostReaders
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: martlet}
+            exp_annotations: {summary: "martlet: 2 reader(s) have vanished and may still serve old values. Run kvctl readers."}
 
   - name: agents that are down, cut off, refused a record, and unable to load a file
     interval: 1m
