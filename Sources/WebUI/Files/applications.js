@@ -2,7 +2,7 @@
 
 import { concat, keyText, prefixRange, startsWith, textOf, toBase64, utf8 } from './bytes.js';
 import { shellWord } from './commands.js';
-import { button, el } from './dom.js';
+import { button, el, nameList } from './dom.js';
 import { followedPairs } from './fleet.js';
 import { call } from './gateway.js';
 import { readKey } from './listing.js';
@@ -12,6 +12,8 @@ import { confirmAndUndo } from './revert.js';
 import { readRecord } from './rollouts.js';
 import { prefixSpan } from './spans.js';
 import { isSame, readSuspects } from './undo.js';
+
+export const lostNamesShown = 10;
 
 /**
  * @typedef {object} Application
@@ -208,7 +210,7 @@ export function applicationView(application, page, act) {
     stall && el('p', { class: 'warning' }, `The change has stalled: ${stall}. For the next step, run `,
       el('code', {}, statusCommand(application))),
     lost.length > 0 && el('p', { class: 'warning' },
-      `Lost, and perhaps still serving old values: ${lost.map((each) => each.name).join(', ')}. For the next step, run `,
+      `Lost, and perhaps still serving old values: ${nameList(lost.map((each) => each.name), lostNamesShown)}. For the next step, run `,
       el('code', {}, statusCommand(application))),
     el('div', { class: 'scroll' }, el('table', {},
       el('thead', {}, el('tr', {}, heads.map((head) => el('th', { scope: 'col' }, head)))),

@@ -8,7 +8,7 @@ import { defaultPrefix, outOfService, readEntry, withdrawnEntries } from './inst
 import { readPermitted } from './permissions.js';
 import { countStoppedRollouts } from './rollouts.js';
 import { prefixSpan } from './spans.js';
-import { followedReports, rejectionsIn } from './subscribers.js';
+import { followedStatuses, rejectionsIn } from './subscribers.js';
 
 const refreshMilliseconds = 5000;
 const instancesRead = 500;
@@ -21,11 +21,12 @@ let timer;
  * @returns {Promise<Counts>}
  */
 async function changes(applications) {
-  const [{ pending = [] }, rollouts, reports] = await Promise.all([call('memory/wills'), countStoppedRollouts(), followedReports()]);
+  const [{ pending = [] }, rollouts, { reports }] =
+    await Promise.all([call('memory/wills'), countStoppedRollouts(), followedStatuses()]);
   return [
     [applications.filter(stopCauseOf).length + rollouts, 'stopped change'],
     [applications.filter((each) => each.stall && !stopCauseOf(each)).length, 'stalled change'],
-    [rejectionsIn(reports).length, 'failed subscriber'],
+    [rejectionsIn(reports).length, 'failed reader'],
     [pending.filter((will) => will.key_count).length, 'pending revert'],
   ];
 }

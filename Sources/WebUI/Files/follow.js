@@ -8,7 +8,7 @@ import { prefixSpan, toRange } from './spans.js';
 
 const retryMilliseconds = 2000;
 const pairsAtOnce = '1000';
-const maxKeys = 200_000;
+const maxKeys = 200000;
 /** A member ignores a progress request while a watch still reads the past. */
 const progressPauseMilliseconds = 250;
 /** A watch that leaves so many unanswered has lost its connection. */

@@ -13,7 +13,7 @@ import { ReaderList, readersOf } from './readers.js';
 import { redraw } from './redraw.js';
 import { RolloutControl, rolloutName, rolloutState } from './rolloutcontrol.js';
 import { readRolloutOf } from './rollouts.js';
-import { followedReports, reads, rejectionsIn } from './subscribers.js';
+import { followedStatuses, isWorking, reads, rejectionsIn } from './subscribers.js';
 import { isSecret } from './secrets.js';
 import { comparison } from './value.js';
 import { checkValue } from './valuecheck.js';
@@ -27,7 +27,7 @@ const refreshMilliseconds = 5000;
  * @returns {string[]}
  */
 function rejectionsOf(key, reports) {
-  const [first, ...others] = rejectionsIn(reports.filter((report) => reads(report, key)));
+  const [first, ...others] = rejectionsIn(reports.filter((report) => reads(report, key) && !isWorking(report, key)));
   const more = others.length > 0 ? ` and ${others.length} more` : '';
   return first ? [`The values that include this key have failed on ${first.name}${more}: ${first.refusal}`] : [];
 }
@@ -116,20 +116,20 @@ export class KeyStatus {
     this.round += 1;
     const { round } = this;
     try {
-      const [wills, rollout, lock, applications, reports, rule] = await Promise.all([
+      const [wills, rollout, lock, applications, statuses, rule] = await Promise.all([
         willsOf([this.key], this.signal), readRolloutOf(this.key, this.signal), readLockOf(this.key, this.signal),
-        readApplications(this.signal), followedReports(this.signal), describeRule(this.key),
+        readApplications(this.signal), followedStatuses(this.signal), describeRule(this.key),
       ]);
       const failures = await readFailuresWith(this.key, this.kv, applications, this.signal);
       if (round !== this.round) return;
       this.showRule(el('div', {}, rule));
       show(this.lock, lock && describeLock(lock));
-      this.showFailures([...failures, ...rejectionsOf(this.key, reports)]);
+      this.showFailures([...failures, ...rejectionsOf(this.key, statuses.reports)]);
       this.showRollout(rollout);
       const staging = rollout?.values.length > 0 ? rollout : null;
       show(this.cautions, cautionsAbout(this.key, wills, staging).map((text) => el('p', {}, text)));
       await this.pending.show(wills, this.signal);
-      await this.readers.show(readersOf(this.key, reports, applications, rollout), this.signal);
+      await this.readers.show(readersOf(this.key, statuses, applications, rollout), this.signal);
       show(this.trouble);
     } catch (error) {
       if (this.signal.aborted) return;

@@ -1,6 +1,6 @@
 // The keys that take precedence over a key, for a program that reads several prefixes.
 
-import { concat, isEqual, listedKeys, startsWith } from './bytes.js';
+import { concat, isEqual, listedKeys, startsWith, utf8 } from './bytes.js';
 
 /**
  * A key of the same name under another prefix. `isLater` if that prefix is known to take precedence.
@@ -30,16 +30,16 @@ export function laterKeys(key, { prefixes: unordered, options }, revision) {
 }
 
 /**
- * A subscriber reports each prefix by itself, so their order is unknown.
+ * A named reader reports each prefix by itself, with those that take precedence.
  * @param {Uint8Array} key
  * @param {import('./subscribers.js').Report} report The one that reads the key.
- * @param {import('./subscribers.js').Report[]} reports All of that subscriber.
- * @returns {Rival[]}
+ * @param {import('./subscribers.js').Report[]} reports All of that reader.
+ * @returns {Rival[]} The strongest first.
  */
 export function siblingKeys(key, report, reports) {
-  // An agent's readers keep their prefixes apart.
-  const isLayer = ({ isKey, reader }) => !isKey && !reader;
-  if (!isLayer(report)) return [];
-  return reports.filter((other) => isLayer(other) && !isEqual(other.range, report.range))
-    .map(({ range, revision }) => ({ key: counterpart(key, report.range, range), revision, isLater: false }));
+  const later = Array.isArray(report.later) ? report.later : [];
+  return later.map(utf8).reverse().map((prefix) => {
+    const { revision } = reports.find(({ range, lease }) => lease === report.lease && isEqual(range, prefix)) ?? report;
+    return { key: counterpart(key, report.range, prefix), revision, isLater: true };
+  });
 }

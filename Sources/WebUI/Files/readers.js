@@ -1,6 +1,7 @@
 // The instances that read a key, and the version of it that each one runs.
 
 import { concat, isEqual, keyText, listedKeys, startsWith, toBase64 } from './bytes.js';
+import { forgetCommand } from './commands.js';
 import { el, nameList, show } from './dom.js';
 import { codes } from './gateway.js';
 import { readKey } from './listing.js';
@@ -9,7 +10,7 @@ import { mayRead } from './permissions.js';
 import { laterKeys, siblingKeys } from './precedence.js';
 import { reserved } from './reserved.js';
 import { keySpan } from './spans.js';
-import { hasApplied, reads } from './subscribers.js';
+import { hasApplied, isWorking, reads } from './subscribers.js';
 import { isSame } from './undo.js';
 
 const namesShown = 50;
@@ -41,15 +42,16 @@ function runningRevision({ state, reason, revision = 0, seen = 0, prefixes }, pr
 
 /**
  * @param {Uint8Array} key
- * @param {import('./subscribers.js').Report[]} reports
+ * @param {import('./subscribers.js').Statuses} statuses
  * @param {import('./applications.js').Application[]} applications
  * @param {object | null} rollout With only this key's staged value.
  * @returns {Reader[]}
  */
-export function readersOf(key, reports, applications, rollout) {
+export function readersOf(key, { reports, lost: traces }, applications, rollout) {
   const reportsByName = Map.groupBy(reports, ({ name }) => name);
   const subscribers = reports.filter((report) => reads(report, key)).map((report) => ({
-    name: report.name, revision: report.revision, isStaged: Boolean(rollout) && hasApplied(report, rollout),
+    name: report.name, revision: isWorking(report, key) ? report.tried ?? 0 : report.revision,
+    isStaged: Boolean(rollout) && hasApplied(report, rollout),
     mayLagRollout: !rollout && report.inRollout, rivals: siblingKeys(key, report, reportsByName.get(report.name)),
   }));
   const byName = new Map(subscribers.map((subscriber) => [subscriber.name, subscriber]));
@@ -65,6 +67,7 @@ export function readersOf(key, reports, applications, rollout) {
   const names = new Set(instances.map(({ name }) => name));
   const lost = applications.flatMap((application) => application.lost)
     .filter(({ prefixes }) => listedKeys(prefixes).some((prefix) => startsWith(key, prefix)))
+    .concat(traces.filter((trace) => reads(trace, key)))
     .map(({ name }) => ({ name, revision: 0, rivals: [], isLost: true }));
   return [...instances, ...subscribers.filter(({ name }) => !names.has(name)), ...lost];
 }
@@ -174,7 +177,10 @@ export class ReaderList {
     if (content === this.drawn) return;
     const groups = Map.groupBy(await this.labelled(readers, signal), ({ label }) => label);
     this.drawn = content;
+    const lost = [...new Set(readers.filter(({ isLost }) => isLost).map(({ name }) => name))];
     show(this.node, groups.size > 0 && [el('h3', {}, 'Instances that read it'), el('dl', {}, [...groups].map(([label, group]) =>
-      [el('dt', {}, label), el('dd', {}, nameList([...new Set(group.map(({ name }) => name))].sort(), namesShown))]))]);
+      [el('dt', {}, label), el('dd', {}, nameList([...new Set(group.map(({ name }) => name))].sort(), namesShown))])),
+    lost.length > 0 && el('p', { class: 'warning' }, 'A lost reader may still serve old values. Once it has stopped, run ',
+      el('code', {}, forgetCommand(lost, this.key)))]);
   }
 }

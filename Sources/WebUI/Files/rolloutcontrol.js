@@ -2,11 +2,10 @@
 
 import { prose } from './bidi.js';
 import { keyText } from './bytes.js';
-import { allowsWidening, isProven, progressOf, requireLiveCanaries } from './canaries.js';
+import { allowsWidening, isProven, readProgress, requireLiveCanaries } from './canaries.js';
 import { ask, attempt, button, el, plural, say, show, waitInDialog } from './dom.js';
 import { effectsOf, effectsView } from './effects.js';
 import { abort, isRetry, mayEnd, mayWiden, promote, stepsToAll, widen, withAllValues } from './rollouts.js';
-import { readReports } from './subscribers.js';
 import { TargetField } from './targetfield.js';
 import { parseTarget } from './targets.js';
 
@@ -60,7 +59,7 @@ export class RolloutControl {
     return [
       el('p', {}, `${plural(stagedCount, 'staged value')} for ${record.to}`,
         record.reason && [': ', prose(record.reason)], record.isDraft && ', still being written',
-        isStopped && '. Stopped after a failure: all subscribers use the stable values'),
+        isStopped && '. Stopped after a failure: all readers use the stable values'),
       refusals.length > 0 && el('p', { class: 'failure' }, 'Failed on ',
         refusals.map(({ instance, reason }, index) => [index > 0 && '; ', `${instance}: `, prose(reason)])),
       details, actions.length > 0 && el('div', { class: 'actions' }, actions),
@@ -74,16 +73,16 @@ export class RolloutControl {
       const target = new TargetField(rollout.record);
       target.input.autofocus = true;
       await target.load(whole.values.map(({ key }) => key));
-      const { verdict, doubts } = progressOf(whole, await readReports());
+      const { verdict, doubts } = await readProgress(whole);
       const consent = el('div');
       const addsSubscribers = () => {
         const chosen = parseTarget(target.input.value);
         return chosen !== null && !isRetry(rollout, chosen);
       };
       target.input.addEventListener('input', () => show(consent, !allowsWidening(verdict) && addsSubscribers() &&
-        [warnings(doubts), requiredBox('Give these values to more subscribers although the canaries have not proven them')]));
+        [warnings(doubts), requiredBox('Give these values to more readers although the canaries have not proven them')]));
       return {
-        title: `Subscribers for the rollout of ${rolloutName(rollout)}`, content: [target.node, consent],
+        title: `Readers for the rollout of ${rolloutName(rollout)}`, content: [target.node, consent],
         act: async (reason) => {
           if (addsSubscribers() && !consent.querySelector(':checked')) {
             await checkCanaries(whole, allowsWidening, 'The rollout was not widened');
@@ -99,7 +98,7 @@ export class RolloutControl {
     return this.decide('Promote', 'The rollout is promoted.', async () => {
       const whole = await withAllValues(rollout);
       const steps = await stepsToAll(whole);
-      const { verdict, doubts } = progressOf(whole, await readReports());
+      const { verdict, doubts } = await readProgress(whole);
       return {
         title: `Promote the rollout of ${rolloutName(rollout)}?`,
         content: [el('p', {}, 'The staged values become the stable values for all clients, and the rollout ends.'),
@@ -119,7 +118,7 @@ export class RolloutControl {
       const { values } = await withAllValues(rollout);
       return {
         title: `Abort the rollout of ${rolloutName(rollout)}?`,
-        content: [el('p', {}, 'All subscribers return to the stable values, which do not change.'),
+        content: [el('p', {}, 'All readers return to the stable values, which do not change.'),
           effectsView(values.map(({ key }) => ({ verb: 'delete', name: `Staged value of ${keyText(key)}` })))],
         act: (reason) => abort(rollout, reason),
       };

@@ -1,16 +1,17 @@
 // The rollouts that go on, with what can be done with them, and which instances run what.
 
-import { applicationView, readApplications, stopCauseOf, unseenApplications } from './applications.js';
+import { applicationView, lostNamesShown, readApplications, stopCauseOf, unseenApplications } from './applications.js';
 import { keyText } from './bytes.js';
-import { attempt, el, number, plural, say, show } from './dom.js';
+import { forgetCommand } from './commands.js';
+import { attempt, el, nameList, number, plural, say, show } from './dom.js';
 import { parentOf } from './listing.js';
 import { mayRead, notPermitted } from './permissions.js';
 import { redraw } from './redraw.js';
 import { rolloutsPrefix } from './reserved.js';
 import { RolloutControl, rolloutName, rolloutState } from './rolloutcontrol.js';
-import { readRollouts } from './rollouts.js';
+import { readRollouts, rolloutPrefixOf } from './rollouts.js';
 import { prefixSpan } from './spans.js';
-import { followedReports, rejectionsIn } from './subscribers.js';
+import { followedStatuses, rejectionsIn } from './subscribers.js';
 
 const keysNamed = 10;
 
@@ -22,6 +23,7 @@ const statusLine = ({ title, refusal, revision, inRollout, unready }) =>
 /** What needs attention comes first. */
 export class RolloutList {
   #blocked = el('div', { class: 'applications' });
+  #lost = el('div', { class: 'lost-readers' });
   #rollouts = el('div', {});
   #summary = el('summary', {});
   #statuses = el('ul', { class: 'names' });
@@ -35,14 +37,14 @@ export class RolloutList {
     this.changed = changed;
     this.control = new RolloutControl(changed);
     this.node = el('section', { 'aria-label': 'Rollouts' }, this.control.problem,
-      this.#blocked, this.#rollouts, this.#subscribers, this.#healthy,
+      this.#blocked, this.#lost, this.#rollouts, this.#subscribers, this.#healthy,
       !mayRead(prefixSpan(rolloutsPrefix)) && notPermitted(`canary rollouts (${keyText(rolloutsPrefix)})`),
       unseenApplications());
   }
 
   async refresh(signal) {
-    const [rollouts, reports, applications] =
-      await Promise.all([readRollouts(signal), followedReports(signal), readApplications(signal)]);
+    const [rollouts, { reports, lost }, applications] =
+      await Promise.all([readRollouts(signal), followedStatuses(signal), readApplications(signal)]);
     const stopped = applications.filter(stopCauseOf);
     const others = applications.filter((each) => !stopCauseOf(each));
     const draw = (each) => applicationView(each, this.page, (action) => this.#act(action));
@@ -51,6 +53,16 @@ export class RolloutList {
     rollouts.sort((left, right) => right.isStopped - left.isStopped);
     redraw(this.#rollouts, rollouts, (rollout) => this.#entry(rollout), rolloutState);
     this.#showSubscribers(reports);
+    this.#showLost(lost);
+  }
+
+  /** @param {import('./subscribers.js').Report[]} traces */
+  #showLost(traces) {
+    const names = [...new Set(traces.map(({ name }) => name))].sort();
+    const notices = names.length === 0 ? []
+      : [[nameList(names, lostNamesShown), forgetCommand(names, rolloutPrefixOf(traces.map(({ range }) => ({ key: range }))))]];
+    redraw(this.#lost, notices, ([list, command]) => el('p', { class: 'warning' },
+      `Lost, and perhaps still serving old values: ${list}. To forget readers that have stopped, run `, el('code', {}, command)));
   }
 
   /** @param {import('./subscribers.js').Report[]} reports */
@@ -59,7 +71,7 @@ export class RolloutList {
     if (hasRejections && !this.#hadRejections) this.#subscribers.open = true;
     this.#hadRejections = hasRejections;
     this.#subscribers.hidden = reports.length === 0;
-    show(this.#summary, `Status of ${plural(new Set(reports.map(({ name }) => name)).size, 'subscriber')}`);
+    show(this.#summary, `Status of ${plural(new Set(reports.map(({ name }) => name)).size, 'reader')}`);
     redraw(this.#statuses, reports.map(statusLine), (line) => el('li', {}, line));
   }
 

@@ -43,8 +43,9 @@ const below = (found, prefix) => found.filter(({ key }) => startsWith(key, prefi
   .map((pair) => ({ ...pair, key: pair.key.subarray(prefix.length) }));
 
 /**
- * What goes on: `{prefix, record, revision, values, refusals, isStopped, reportedAt}`. Who refused it before
+ * What goes on: `{prefix, record, revision, started, values, refusals, isStopped, reportedAt}`. Who refused it before
  * it was changed may try it again. `reportedAt` is the revision of the newest refusal that was read, or the record's.
+ * `started` is the record's create revision.
  */
 export async function readRollouts(signal = null) {
   return rolloutsIn((await readBelow(rolloutsPrefix, signal)).found);
@@ -85,7 +86,7 @@ function rolloutsIn(found) {
   const refused = below(found, refusals).map(({ key, value }) => ({
     instance: keyText(key.subarray(key.lastIndexOf(slash[0]) + 1)), ...readRecord(value),
   }));
-  return below(found, records).map(({ key: prefix, value, mod_revision: revision }) => {
+  return below(found, records).map(({ key: prefix, value, mod_revision: revision, create_revision: started }) => {
     const stored = readRecord(value);
     // No subscriber gets the values of an unreadable record, and it must be aborted.
     const record = parseTarget(stored.to) ? stored : { to: '0%', isDraft: true };
@@ -94,7 +95,7 @@ function rolloutsIn(found) {
     const reportedAt = below(found, concat(refusals, prefix, slash))
       .reduce((newest, pair) => Math.max(newest, Number(pair.mod_revision)), Number(revision));
     return {
-      prefix, record, revision, reportedAt, refusals: current, values: own, stagedCount: own.length,
+      prefix, record, revision, started, reportedAt, refusals: current, values: own, stagedCount: own.length,
       isStopped: current.length > 0 && !record.goesOn,
     };
   });
@@ -200,7 +201,7 @@ export async function widen(rollout, to, reason) {
   const target = requireTarget(to);
   // Nobody has them while it is stopped.
   if (!rollout.isStopped && !covers(target, parseTarget(record.to))) {
-    throw new Error(`The rollout already targets ${record.to}, and some subscribers would lose the staged values. ` +
+    throw new Error(`The rollout already targets ${record.to}, and some readers would lose the staged values. ` +
       'To withdraw them from all, abort it.');
   }
   await change({

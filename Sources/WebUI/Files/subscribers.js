@@ -25,41 +25,82 @@ import { prefixSpan } from './spans.js';
  * @property {boolean} [unready]
  * @property {boolean} [inApp] Whether its failure also shows as a stopped rolling change.
  * @property {string} [refusal]
+ * @property {number} [tried] The revision that the refusal is about.
+ * @property {string[]} [working] The keys whose values as of `tried` are in effect nevertheless, in Base64.
+ * @property {string[]} [later] The prefixes that take precedence over its range, the strongest last.
  * @property {object} [labels]
+ * @property {boolean} isTrace A trace is a reduced status, which outlasts a reader that vanishes without leaving.
+ * @property {number} createdAt The create revision of its key.
+ * @property {number} writtenAt The mod revision of its key.
  */
+
+/** @typedef {{reports: Report[], lost: Report[]}} Statuses The live statuses, and the traces of lost readers. */
 
 export const mayReadReports = () => mayRead(prefixSpan(instancesPrefix));
 
 /**
- * @param {import('./follow.js').Pair[]} pairs
- * @returns {Report[]}
+ * Equal for the statuses of all processes of a reader, and for its trace.
+ * @param {Report} report
+ * @returns {string}
  */
-function reportsIn(pairs) {
-  return pairs.flatMap(({ key, value, lease }) => {
-    const path = key.subarray(instancesPrefix.length);
-    const [name, label] = (textOf(path) ?? '').split(/\/(.*)/s);
-    const record = readRecord(value);
-    if (label === undefined || !Number.isInteger(record.revision)) return [];
-    const range = record.reader ? label.slice(0, -` (${record.reader})`.length) : label;
-    const reader = String(record.reader ?? '').split('#')[0];
-    const title = keyText(utf8(`${name}/${range}${reader && ` (${reader})`}`));
-    return { ...record, name, reader, title, range: utf8(range), lease };
-  });
+export const identityOf = ({ name, range, reader }) => JSON.stringify([name, textOf(range), reader]);
+
+/**
+ * @param {import('./follow.js').Pair} pair
+ * @returns {Report | null}
+ */
+function parseReport({ key, value, lease, create_revision: createdAt, mod_revision: writtenAt }) {
+  const [name, label] = (textOf(key.subarray(instancesPrefix.length)) ?? '').split(/\/(.*)/s);
+  const stored = readRecord(value);
+  const isTrace = Array.isArray(stored);
+  const record = isTrace ? stored[0] : stored;
+  if (label === undefined || !Number.isInteger(record?.revision)) return null;
+  const range = record.reader ? label.slice(0, -` (${record.reader})`.length) : label;
+  const reader = String(record.reader ?? '').split('#')[0];
+  const title = keyText(utf8(`${name}/${range}${reader && ` (${reader})`}`));
+  return {
+    ...record, name, reader, title, range: utf8(range), lease, isTrace, createdAt: Number(createdAt), writtenAt: Number(writtenAt),
+  };
+}
+
+/**
+ * @param {import('./follow.js').Pair[]} pairs
+ * @returns {Statuses}
+ */
+function statusesIn(pairs) {
+  const all = pairs.map(parseReport).filter(Boolean);
+  const reports = all.filter(({ isTrace }) => !isTrace);
+  const live = new Set(reports.map(identityOf));
+  // The traces of one process share a lease, and one live status shows that it is not lost.
+  const processes = Map.groupBy(all.filter(({ isTrace }) => isTrace), (trace) => trace.lease ?? identityOf(trace));
+  return { reports, lost: [...processes.values()].filter((traces) => !traces.some((trace) => live.has(identityOf(trace)))).flat() };
 }
 
 /**
  * For a decision.
  * @param {AbortSignal | null} signal
- * @returns {Promise<Report[]>}
+ * @param {string} revision
+ * @returns {Promise<Statuses>}
  */
-export const readReports = async (signal = null) => reportsIn(await freshPairs(instancesPrefix, signal));
+export const readStatuses = async (signal = null, revision = '0') => statusesIn(await freshPairs(instancesPrefix, signal, revision));
 
 /**
- * For display.
+ * For display. Lost instances of applications are left out, because their applications list them.
  * @param {AbortSignal | null} signal
- * @returns {Promise<Report[]>}
+ * @returns {Promise<Statuses>}
  */
-export const followedReports = async (signal = null) => reportsIn(await followedPairs(instancesPrefix, signal));
+export async function followedStatuses(signal = null) {
+  const { reports, lost } = statusesIn(await followedPairs(instancesPrefix, signal));
+  return { reports, lost: lost.filter(({ inApp }) => !inApp) };
+}
+
+/**
+ * Whether a key's value as of `tried` is in effect, although another of an agent's templates has failed.
+ * @param {Report} report
+ * @param {Uint8Array} key
+ * @returns {boolean}
+ */
+export const isWorking = ({ working }, key) => Array.isArray(working) && working.includes(toBase64(key));
 
 /**
  * @param {Report} report

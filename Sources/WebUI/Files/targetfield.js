@@ -1,7 +1,7 @@
 // The field for a rollout's target, which says whom the target reaches.
 
 import { el, nameList, number, plural, show } from './dom.js';
-import { mayReadReports, readReports, reads } from './subscribers.js';
+import { mayReadReports, reads, readStatuses } from './subscribers.js';
 import { parseTarget, percentileOf, selects } from './targets.js';
 
 const namesShown = 20;
@@ -20,9 +20,9 @@ const namesOf = (reports) => [...new Set(reports.map(({ name }) => name))];
  */
 function reachOf(target, reports, salt) {
   const all = namesOf(reports);
-  if (all.length === 0) return warning('Reaches nobody: no subscriber is running, such as kvctl run --as NAME.');
+  if (all.length === 0) return warning('Reaches nobody: no reader is running, such as kvctl run --as NAME.');
   const selected = namesOf(reports.filter((report) => selects(target, report, salt)));
-  const total = plural(all.length, 'subscriber');
+  const total = plural(all.length, 'reader');
   if (selected.length > 0) return `Reaches ${number(selected.length)} of ${total}: ${nameList(selected, namesShown)}`;
   const smallest = Math.floor(Math.min(...all.map((name) => percentileOf(name, salt)))) + 1;
   return warning(`Reaches none of ${total}, so it tests nothing. ${smallest}% reaches the first.`);
@@ -39,7 +39,7 @@ export class TargetField {
     this.names = el('datalist', { id: 'subscribers' });
     this.reach = el('p', { class: 'reach', role: 'status' });
     this.node = el('div', {},
-      el('label', { for: 'to' }, 'Subscribers, such as 10%, region=eu or name=web-1 '), this.input, this.names, this.reach);
+      el('label', { for: 'to' }, 'Readers, such as 10%, region=eu or name=web-1 '), this.input, this.names, this.reach);
   }
 
   /** @param {Uint8Array[]} keys Those that the rollout stages. */
@@ -48,7 +48,7 @@ export class TargetField {
     show(this.reach);
     try {
       if (!mayReadReports()) throw new Error('You may not read martlet/instances/.');
-      this.reports = (await readReports()).filter((report) => keys.some((key) => reads(report, key)));
+      this.reports = (await readStatuses()).reports.filter((report) => keys.some((key) => reads(report, key)));
       show(this.names, namesOf(this.reports).map((name) => el('option', { value: `name=${name}` })));
       this.showReach();
     } catch (error) {

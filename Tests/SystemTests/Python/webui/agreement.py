@@ -65,10 +65,21 @@ def widenings(page: Page) -> None:
 
 
 def verdicts(page: Page) -> None:
-    def arrange(status: dict | None, has_failed: bool) -> None:
-        revision = stage(json.dumps({"to": "name=web"}))
-        stored = re.sub(r"\b0\b", str(revision), json.dumps(status))
-        replace("martlet/instances/", {"web/key": stored} if status else {"other/elsewhere": '{"revision":1}'})
+    lease = call("lease/grant", {"TTL": 3600})["ID"]
+
+    def report(statuses: dict, revision: int) -> None:
+        for place, status in statuses.items():
+            key = f"martlet/instances/{place}"
+            if status is None:
+                call("kv/txn", writes(**{key: None}))
+            else:
+                stored = re.sub(r"\b0\b", str(revision), json.dumps(status))
+                put(key, stored, lease=lease if isinstance(status, list) else "0")
+
+    def arrange(before: dict, after: dict, has_failed: bool) -> None:
+        report(before, replace("martlet/instances/", {"other/elsewhere": '{"revision":1}'}))
+        revision = stage(json.dumps({"to": "role=canary"}))
+        report(after, revision)
         if has_failed:
             put("martlet/rollouts/refusals/key/web", json.dumps({"rollout": revision, "reason": "crash"}))
 
@@ -77,20 +88,20 @@ def verdicts(page: Page) -> None:
     commands = {
         "status key --wait --timeout 0s": ["proven"], "promote key --dry-run": ["proven"],
         "widen key --to 100%": ["proven", "untested"], "widen key --to 100% --no-require-applied": always,
-        "widen key --to name=web": always,
+        "widen key --to role=canary": always,
     }
-    for status, has_failed, expected in cases.VERDICTS:
+    for *case, expected in cases.VERDICTS:
         for command, passing in commands.items():
-            arrange(status, has_failed)
+            arrange(*case)
             result = kvctl("rollout", *command.split())
-            assert (result.returncode == 0) == (expected in passing), (status, has_failed, result)
-        arrange(status, has_failed)
+            assert (result.returncode == 0) == (expected in passing), (case, result)
+        arrange(*case)
         script = evaluate(page, """async () => {
             const rollout = await ui.withAllValues((await ui.readRollouts())[0]);
-            const { verdict } = ui.progressOf(rollout, await ui.readReports());
+            const { verdict } = await ui.readProgress(rollout);
             return [verdict, ui.allowsWidening(verdict)];
         }""")
-        assert script == [expected, expected in commands["widen key --to 100%"]], (status, has_failed, script)
+        assert script == [expected, expected in commands["widen key --to 100%"]], (case, script)
     replace("martlet/", {})
 
 
@@ -176,7 +187,7 @@ def readers(page: Page) -> None:
                  for each in kvctl_json("rollout", "status", "r/key")["readers"]}
         labels = evaluate(page, """async () => {
             const [key, { signal }] = [ui.utf8('r/key'), new AbortController()];
-            const readers = ui.readersOf(key, await ui.readReports(), await ui.readApplications(null), null);
+            const readers = ui.readersOf(key, await ui.followedStatuses(), await ui.readApplications(null), null);
             return new ui.ReaderList(key, await ui.readKey(key, '0', signal)).labelled(readers, signal);
         }""")
         kinds = {"This value": "current", "Lost, with an unknown version": "lost"}

@@ -158,7 +158,7 @@ def stages_one_canary(page: Page) -> None:
     page.until("the form", lambda: page.all("#way [value=some]"))[0].click()
     page.all("#to")[0].clear()
     page.all("#to")[0].send_keys("name=web-2")
-    page.shows(".reach", "Reaches 1 of 2 subscribers: web-2")
+    page.shows(".reach", "Reaches 1 of 2 readers: web-2")
     page.click("Save")
     page.shows(".review .failure", "cannot delete keys")
     page.click("Remove", within="[data-item='/shop/db/old']")

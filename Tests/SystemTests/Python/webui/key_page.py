@@ -190,7 +190,7 @@ def manages_a_rollout(page: Page) -> None:
     # The promotion covers the other keys' staged values too.
     page.click("Promote …")
     page.shows("dialog .effects", "Creates 1 key\n/canary/new\nChanges 1 key\n/canary/limit")
-    page.shows("dialog .warning", "No subscriber that you can see has applied")
+    page.shows("dialog .warning", "No reader that you can see has applied")
     page.click("Promote", within="dialog")
     assert page.all("dialog #untested:invalid") and get("/canary/new") is None
     page.click("Cancel", within="dialog")
@@ -206,7 +206,7 @@ def manages_a_rollout(page: Page) -> None:
         page.click("Cancel", within="dialog")
     put("martlet/instances/web-1//canary/", json.dumps(status | {"refusal": "<b>no number"}))
     page.shows(".stopped-change", "have failed on web-1: <b>no number")
-    page.until("a badge", lambda: page.all('nav a[title*="1 failed subscriber"]'))
+    page.until("a badge", lambda: page.all('nav a[title*="1 failed reader"]'))
     put("martlet/instances/web-1//canary/", json.dumps(status))
     page.click("Promote …")
     page.shows("dialog .effects", "Creates 1 key")
@@ -699,19 +699,19 @@ def hides_marked_keys(page: Page) -> None:
 def hides_reserved_keys_in_live(page: Page) -> None:
     open_as(page, "root", "#/live")
     page.shows("main", "Watching")
-    put("martlet/apps/live/probe", "hidden")
+    put("martlet/apps/live/retry", "hidden")
     put("/live", "ordinary")
     page.shows(".changes", "ordinary")
     assert "hidden" not in page.text(".changes")
     page.all("#reserved")[0].click()
-    put("martlet/apps/live/probe", "included")
+    put("martlet/apps/live/retry", "included")
     page.shows(".changes", "included")
     page.all("#prefix")[0].send_keys("m", Keys.ENTER)
     page.until("a new watch", lambda: "included" not in page.text(".changes"))
     assert page.all("#reserved")[0].is_selected()
     page.open("#/live?in=martlet/apps/")
     page.shows("main", "Watching")
-    put("martlet/apps/live/probe", "requested")
+    put("martlet/apps/live/retry", "requested")
     page.shows(".changes", "requested")
 
 

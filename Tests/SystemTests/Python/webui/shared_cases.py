@@ -14,14 +14,27 @@ WIDENINGS = [
     ("a=1, b=2", "b=2", True), ("a=1", "a=1,b=2", False), ("a=1", "a=2", False),
 ]
 
-# The status of a subscriber whose rollout is for name=web, if it runs; whether it has reported a failure; and the
-# verdict. 0 stands for the rollout's revision.
-APPLIED = {"revision": 0, "inRollout": True, "rollouts": [0], "unaffectedBy": []}
+# A rollout is for role=canary. The keys under martlet/instances/ before its start, and their changes after it; whether
+# web has reported a failure; and the verdict. 0 stands for the rollout's revision, and a list is a trace.
+RUNNING = {"revision": 1, "labels": {"role": "canary"}}
+APPLIED = RUNNING | {"revision": 0, "inRollout": True, "rollouts": [0], "unaffectedBy": []}
+TRACE = RUNNING | {"reader": "#trace"}
+WEB, WEB_APPLIED = {"web/key": RUNNING}, {"web/key": APPLIED}
+OLD, OLD_TRACE, OLD_GONE = {"old/key": RUNNING}, {"old/key (#trace)": [TRACE]}, {"old/key": None}
 VERDICTS = [
-    (APPLIED, False, "proven"), (None, False, "untested"), ({"revision": 1}, False, "pending"),
-    (APPLIED | {"unready": True}, False, "pending"), (APPLIED | {"rollouts": [1]}, False, "pending"),
-    (APPLIED | {"rollouts": [], "unread": [0]}, False, "pending"), ({"revision": 1}, True, "failed"),
-    (None, True, "failed"),
+    ({}, WEB_APPLIED, False, "proven"), ({}, {}, False, "untested"), ({}, WEB, False, "pending"),
+    ({}, {"web/key": APPLIED | {"unready": True}}, False, "pending"),
+    ({}, {"web/key": APPLIED | {"rollouts": [1]}}, False, "pending"),
+    ({}, {"web/key": APPLIED | {"rollouts": [], "unread": [0]}}, False, "pending"),
+    ({}, WEB, True, "failed"), ({}, {}, True, "failed"),
+    # Lost during the rollout, also if it has started only then, or in an application.
+    (WEB | OLD | OLD_TRACE, WEB_APPLIED | OLD_GONE, False, "pending"),
+    (WEB, WEB_APPLIED | {"old/key (#trace)": [TRACE | {"inApp": True}]}, False, "pending"),
+    # Lost before it, replaced, not selected, and not lost.
+    (WEB | OLD_TRACE, WEB_APPLIED, False, "proven"),
+    (WEB | OLD | OLD_TRACE, WEB_APPLIED | OLD_GONE | {"new/key": APPLIED}, False, "proven"),
+    (WEB, WEB_APPLIED | {"old/key (#trace)": [TRACE | {"labels": {}}]}, False, "proven"),
+    (WEB, WEB_APPLIED | {"web/key (#trace)": [TRACE]}, False, "proven"),
 ]
 
 SUBSCRIBERS = {"web-1": {"region": "eu"}, "web-2": {"region": "eu", "tier": "a"}, "web-3": {}, "wéb": {"tier": "a"}}

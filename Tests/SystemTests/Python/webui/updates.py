@@ -19,6 +19,25 @@ INTERCEPT = """(method, status, replacement) => {
         return Response.json({ ...body, ...replacement, header }, { status });
     };
 }"""
+# Gets the applications and statuses as a view does, and counts the requests for their keys.
+FLEET = """async () => {
+    const [{ readApplications }, { followedStatuses }] = await Promise.all(
+        [import('./applications.js'), import('./subscribers.js')]);
+    const original = window.fetch;
+    let reads = 0;
+    window.fetch = (url, options) => {
+        if (/^martlet.(apps|instances)/.test(atob(JSON.parse(options.body).key ?? ''))) reads += 1;
+        return original(url, options);
+    };
+    const [applications] = await Promise.all([readApplications(null), followedStatuses()]);
+    window.fetch = original;
+    return { reads, names: applications.map(({ name }) => name) };
+}"""
+VERDICT = """async (prefix) => {
+    const [{ readProgress }, { readRollouts }] = await Promise.all([import('./canaries.js'), import('./rollouts.js')]);
+    const rollout = (await readRollouts()).find((each) => new TextDecoder().decode(each.prefix) === prefix);
+    return (await readProgress(rollout)).verdict;
+}"""
 
 
 def focus(page: Page, selector: str) -> None:
@@ -137,15 +156,76 @@ def names_a_key_that_takes_precedence(page: Page) -> None:
         put(f"martlet/apps/layers/instances/{name}", json.dumps({
             "name": name, "state": "ready", "revision": revision, "prefixes": list(map(b64, sorted(prefixes)))}))
         put(f"martlet/apps/layers/options/{name}", json.dumps({"prefixes": list(map(b64, prefixes))}))
-    for prefix in "/shared/", "/shop/":
-        put(f"martlet/instances/d/{prefix}", json.dumps({"revision": revision}))
+    for name, (first, last) in {"d": ["/shared/", "/shop/"], "e": ["/shop/", "/shared/"]}.items():
+        put(f"martlet/instances/{name}/{first}", json.dumps({"revision": revision, "later": [last]}))
+        put(f"martlet/instances/{name}/{last}", json.dumps({"revision": revision}))
     page.open("#/keys?key=/shared/x")
     page.until("the readers", lambda: page.texts(".readers dl > *") == [
-        "This value, but /shop/x takes precedence", "a", "This value", "b, c",
-        "This value, unless /shop/x takes precedence", "d"])
+        "This value, but /shop/x takes precedence", "a, d", "This value", "b, c, e"])
+
+
+def blames_an_agent_only_for_failed_keys(page: Page) -> None:
+    old, new = (int(call("kv/txn", writes(**{"/agent/good": value, "/agent/bad": value}))["header"]["revision"])
+                for value in ("old", "new"))
+    put("martlet/instances/node//agent/ (templates)", json.dumps({
+        "revision": old, "tried": new, "reader": "templates", "refusal": "no number", "working": [b64("/agent/good")]}))
+    for key, version in {"bad": f"Version 1, revision {old}", "good": "This value"}.items():
+        page.open(f"#/keys?key=/agent/{key}")
+        page.shows(".readers", f"{version}\nnode")
+        assert ("no number" in page.text(".stopped-change")) == (key == "bad")
+
+
+def names_lost_readers(page: Page) -> None:
+    def leave_traces(name: str, *prefixes: str, **fields: object) -> None:
+        lease = call("lease/grant", {"TTL": 3600})["ID"]
+        for prefix in prefixes:
+            trace = {"revision": 1, "reader": "#trace", **fields}
+            put(f"martlet/instances/{name}/{prefix} (#trace)", json.dumps([trace]), lease=lease)
+
+    def shows(names: str, command: str) -> None:
+        page.open("#/changes")
+        page.shows(".lost-readers", f"old values: {names}.")
+        assert page.text(".lost-readers code") == command
+
+    put("/lost/a/key", "value")
+    leave_traces("gone", "/lost/a/")
+    leave_traces("instance", "/lost/a/", inApp=True)
+    # One live status vouches for all traces on a lease.
+    leave_traces("alive", "/lost/a/", "/lost/b/")
+    put("martlet/instances/alive//lost/b/ (#7)", json.dumps({"revision": 1, "reader": "#7"}))
+    shows("gone", "kvctl readers --forget gone")
+    page.open("#/keys?key=/lost/a/key")
+    page.shows(".readers code", "kvctl readers --forget gone")
+    assert page.texts(".readers dl > *") == ["Lost, with an unknown version", "gone"]
+    for name in "abcdefhijkl":
+        leave_traces(name, "/lost/b/")
+    shows("a, b, c, d, e, f, gone, h, i, j and 2 more", "kvctl readers /lost/ --forget-all")
+
+    # Only the revision history shows that it was lost before the rollout.
+    stage("/lost/a/", "name=gone")
+    assert page.evaluate(VERDICT, "/lost/a/") == "untested"
+    call("kv/compaction", {"revision": put("/lost/later", "")["header"]["revision"]})
+    assert page.evaluate(VERDICT, "/lost/a/") == "pending"
+
+
+def follows_the_fleet_without_reading_it(page: Page) -> None:
+    def add(name: str) -> None:
+        put(f"martlet/apps/{name}/instances/1", json.dumps({"name": name, "state": "ready"}))
+
+    page.load("#/rules")
+    page.shows("#view", "Validation rules")
+    page.evaluate(FLEET)
+    add("followed")
+    # A slow machine may interrupt the watch, but then it resumes.
+    page.until("no read", lambda: (seen := page.evaluate(FLEET))["reads"] == 0 and "followed" in seen["names"])
+    page.evaluate("() => { WebSocket.prototype.send = function () { this.close(); }; }")
+    add("unwatched")
+    seen = page.evaluate(FLEET)
+    assert seen["reads"] > 0 and "unwatched" in seen["names"], seen
 
 
 run([
     updates_the_key_list, says_what_is_not_current, updates_changes_and_rules, follows_a_canary_under_the_focus,
-    shows_trouble_first, names_a_key_that_takes_precedence,
+    shows_trouble_first, names_a_key_that_takes_precedence, blames_an_agent_only_for_failed_keys, names_lost_readers,
+    follows_the_fleet_without_reading_it,
 ], globals())

@@ -379,9 +379,9 @@ def shows_who_runs_a_value(page: Page) -> None:
         page.shows(".reach", text)
         return page.text(".reach")
 
-    reach("region=eu", "Reaches 1 of 3 subscribers: web-1")
-    smallest = re.search(r"\d+%", reach("region=us", "Reaches none of 3 subscribers"))[0]
-    promised = reach(smallest, "of 3 subscribers: web-")
+    reach("region=eu", "Reaches 1 of 3 readers: web-1")
+    smallest = re.search(r"\d+%", reach("region=us", "Reaches none of 3 readers"))[0]
+    promised = reach(smallest, "of 3 readers: web-")
     page.click("Save")
     page.click("Widen …")
     page.until("the same selection", lambda: page.text("dialog .reach") == promised)
