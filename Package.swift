@@ -232,8 +232,8 @@ let package = Package(
         library(
             "Sources/Client/Changes",
             [
-                "EtcdWire", "KVClient", "KVCore", "KVRollouts", "MartletSettings",
-                "MartletValidation",
+                "EtcdWire", "KVClient", "KVCore", "KVRollouts", "MartletRollingCore",
+                "MartletSettings", "MartletTextDecoding", "MartletValidation",
             ]),
         library(
             "Sources/Client/ClientCommand",
@@ -492,7 +492,7 @@ let package = Package(
                 "MartletFileAccess", "MartletJSONCoding", "MartletLineDiff",
                 "MartletRollingCore", "MartletSettings", "MartletTestSupport", "SwiftProtobuf",
                 "kvctl",
-            ], exclude: ["Writes/Cases"]),
+            ], exclude: ["Waits/Transcripts", "Writes/Cases"]),
     ],
     swiftLanguageModes: [.v6]
 )

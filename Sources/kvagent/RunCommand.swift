@@ -97,6 +97,9 @@ struct RunCommand: AsyncParsableCommand {
     @Flag(help: "Deregister all instances on shutdown.")
     var leave = false
 
+    @Flag(help: ArgumentHelp(FailureWording.flagHelp))
+    var reportStderr: Bool = false
+
     @Option(help: "Log format: console or json.")
     var logFormat = LogFormat.console
 
@@ -246,6 +249,8 @@ struct RunCommand: AsyncParsableCommand {
         settings.storedPrefix =
             configKeys.isEmpty ? nil : configKeys.replacing("{node}", with: node)
         settings.trustsStore = trustStore
+        settings.failureWording = FailureWording(
+            host: HostName.current, includesOutput: reportStderr)
         settings.labels = try labels(of: node)
         settings.instances = InstanceKeys(prefix: instances)
         settings.ttlSeconds = ttl.duration.components.seconds

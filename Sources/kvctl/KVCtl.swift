@@ -38,6 +38,7 @@ struct KVCtl: AsyncParsableCommand {
                     HistoryCommand.self, DiffCommand.self, BlameCommand.self, UndoCommand.self,
                     RollbackCommand.self,
                     ConfirmCommand.self, RulesCommand.self, RolloutCommand.self,
+                    ReadersCommand.self,
                 ]),
             CommandGroup(
                 name: "KEY HIERARCHY",

@@ -84,10 +84,15 @@ def is_change_stopped(view: View) -> bool:
     return any(each["state"] == "stopped" for each in _application(view.keys or {}))
 
 
+def _is_trace(name: str) -> bool:
+    """A killed reader's trace outlasts its status by a day."""
+    return name.endswith("#trace)")
+
+
 def _report(keys: Keys, subscriber: str, prefix: str) -> Key | None:
     """The latest one, because the status of a killed process stays until its lease expires."""
     reports = _under(keys, f"martlet/instances/{subscriber}/{prefix} (")
-    own = [key for reader, key in reports.items() if not reader.startswith("Consul")]
+    own = [key for reader, key in reports.items() if not reader.startswith("Consul") and not _is_trace(reader)]
     return max(own, key=lambda key: key.modified, default=None)
 
 
@@ -111,7 +116,7 @@ def _store_differences(record: Record, view: View, keys: Keys) -> Iterator[Findi
         [(name, "ready", True) for name in instances], SHOP)
     subscribers = {"files": FILES} | dict.fromkeys(nodes, "site/") | dict.fromkeys(instances, "/shop/")
     subscribers |= dict.fromkeys(record.greeters, greeters.SETTINGS)
-    reporters = {name.partition("/")[0] for name in _under(keys, "martlet/instances/")}
+    reporters = {name.partition("/")[0] for name in _under(keys, "martlet/instances/") if not _is_trace(name)}
     yield from _compare("reports of former subscribers", sorted(reporters - subscribers.keys()), [], REPORTS)
     for name, prefix in subscribers.items():
         if not _reports_newest(keys, name, prefix):

@@ -14,6 +14,7 @@
 
 import FoundationEssentials
 import KVClient
+import KVRollouts
 import KVDiscovery
 import Logging
 import NIOCore
@@ -29,6 +30,7 @@ package actor Agent {
     private let settings: AgentSettings
     private let eventLoops: any EventLoopGroup
     private let registrar: Registrar
+    private let publisher: StatusPublisher
     private let monitor: HealthMonitor
     private let templates: TemplateEngine
     private let proxies: ProxyManager
@@ -63,7 +65,10 @@ package actor Agent {
         } notePass: {
             registrar.notePass(of: $0, since: $1)
         }
-        let templates = TemplateEngine(client, settings, log: log)
+        let publisher = StatusPublisher(
+            client, of: Subscriber(name: machine.node, labels: settings.labels))
+        self.publisher = publisher
+        let templates = TemplateEngine(client, settings, publisher, log: log)
         let ports = ProxyManager(machine, clients, on: eventLoops, log: log)
         self.registrar = registrar
         self.monitor = monitor
@@ -79,7 +84,7 @@ package actor Agent {
         consul = settings.consul.map {
             ConsulAPI(
                 client, settings, $0, services: services, monitor: monitor, registrar: registrar,
-                log: log)
+                publisher: publisher, log: log)
         }
     }
 
@@ -103,6 +108,7 @@ package actor Agent {
         }
         await monitor.stop()
         await proxies.replace([])
+        await publisher.exit(settings.deregistersOnShutdown ? .orderly : .mayReturn)
         guard settings.deregistersOnShutdown else { return }
         try await registrar.deregisterAll()
     }

@@ -28,7 +28,7 @@ extension KVClient {
 
     /// Revokes a lease unless it has ended, even if the task is cancelled. The command timeout
     /// bounds it.
-    func release(lease id: Int64) async throws(KVClientError) {
+    package func release(lease id: Int64) async throws(KVClientError) {
         let revocation = Task(executorPreference: DedicatedExecutor.requests) {
             () -> KVClientError? in
             // Repeating a revocation is safe, so half of the time is kept for another member.

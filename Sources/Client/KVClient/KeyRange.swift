@@ -1,5 +1,5 @@
 /// The keys that a request applies to.
-public enum KeyRange: Equatable, Sendable {
+public enum KeyRange: Hashable, Sendable {
     /// One key.
     case key([UInt8])
     /// All keys with this prefix.

@@ -33,7 +33,7 @@ package protocol KeyStore: Sendable {
     func changeHistory(of range: KeyRange, keysOnly: Bool) async throws(KVClientError)
         -> ChangeHistory
 
-    func history(of range: KeyRange) async throws(KVClientError) -> KeyHistory
+    func history(of range: KeyRange, since first: Int64) async throws(KVClientError) -> KeyHistory
     func events(at revision: Int64, in range: KeyRange) async throws(KVClientError) -> [Etcd.Event]?
 }
 
@@ -50,6 +50,11 @@ extension KeyStore {
         -> (pairs: [Etcd.KeyValue], revision: Int64)
     {
         try await state(of: range, revision: 0, keysOnly: false)
+    }
+
+    /// Reads a range's revision history, back to the last compaction.
+    package func history(of range: KeyRange) async throws(KVClientError) -> KeyHistory {
+        try await history(of: range, since: 1)
     }
 
     /// Reads several ranges at one revision.

@@ -45,6 +45,27 @@ public struct SubscriberStatus: Equatable, Sendable {
     package var isIdle: Bool = false
     /// Whether its failures also show as a stopped change of `kvctl run --app`.
     package var isInApplication: Bool = false
+    /// Whether it has received staged values, and has yet to report on them.
+    package var isTrying: Bool = false
+    /// The program's prefixes that take precedence over `range`, the strongest last.
+    package var laterPrefixes: [String] = []
+    /// Nil if a failure or an obstacle holds back the whole range.
+    package var blocked: BlockedKeys?
+
+    /// Takes the place of the process in a trace, so that a restart replaces it.
+    private static let traceProcess: String = "trace"
+
+    /// What the store keeps of the reader after its status has expired.
+    var trace: SubscriberStatus {
+        var trace = SubscriberStatus(subscriber: subscriber, range: range)
+        trace.revision = revision
+        trace.reader = reader
+        trace.process = Self.traceProcess
+        trace.isKey = isKey
+        trace.isInApplication = isInApplication
+        trace.laterPrefixes = laterPrefixes
+        return trace
+    }
 
     /// Whether it has neither applied nor rejected any values yet.
     package var isStarting: Bool { revision == 0 && !isInRollout && failureReason.isEmpty }
@@ -93,12 +114,18 @@ public struct SubscriberStatus: Equatable, Sendable {
         if !unreadRollouts.isEmpty {
             members.append(("unread", .array(unreadRollouts.map(JSON.integer))))
         }
-        if !unusedKeys.isEmpty {
-            members.append(("unused", .array(unusedKeys.map { .string(Base64.encode($0)) })))
-        }
+        if !unusedKeys.isEmpty { members.append(("unused", Self.json(unusedKeys))) }
         if isUnready { members.append(("unready", .bool(true))) }
         if isIdle { members.append(("idle", .bool(true))) }
         if isInApplication { members.append(("inApp", .bool(true))) }
+        if isTrying { members.append(("trying", .bool(true))) }
+        if !laterPrefixes.isEmpty {
+            members.append(("later", .array(laterPrefixes.map(JSON.string))))
+        }
+        if let blocked {
+            members.append(("blockedKeys", Self.json(blocked.keys)))
+            members.append(("blockedPrefixes", Self.json(blocked.prefixes)))
+        }
         if isKey { members.append(("isKey", .bool(true))) }
         if !storedReader.isEmpty { members.append(("reader", .string(storedReader))) }
         if !failureReason.isEmpty { members.append(("refusal", .string(failureReason))) }
@@ -108,12 +135,26 @@ public struct SubscriberStatus: Equatable, Sendable {
             let labels = subscriber.labels.sorted { $0.key < $1.key }
             members.append(("labels", .object(labels.map { ($0.key, .string($0.value)) })))
         }
-        return Array(JSON.object(members).text.utf8)
+        // In an array, a trace cannot be taken for the status of a running reader.
+        let object: JSON = .object(members)
+        return Array((process == Self.traceProcess ? .array([object]) : object).text.utf8)
+    }
+
+    private static func json(_ keys: [[UInt8]]) -> JSON {
+        .array(keys.map { .string(Base64.encode($0)) })
     }
 
     init(subscriber: Subscriber, range: String) {
         self.subscriber = subscriber
         self.range = range
+    }
+
+    /// Parses a trace; nil if the pair is not one.
+    package init?(trace pair: Etcd.KeyValue) {
+        guard pair.value.first == UInt8(ascii: "[") else { return nil }
+        var element: Etcd.KeyValue = pair
+        element.value = pair.value.dropFirst().dropLast()
+        self.init(element)
     }
 
     /// Parses a status; nil if the pair is not one.
@@ -148,10 +189,18 @@ public struct SubscriberStatus: Equatable, Sendable {
                 case "rollouts": report.appliedRollouts = try Self.readRevisions(&reader)
                 case "unaffectedBy": report.unaffectedBy = try Self.readRevisions(&reader)
                 case "unread": report.unreadRollouts = try Self.readRevisions(&reader)
-                case "unused":
+                case "unused": report.unusedKeys = try Self.readKeys(&reader)
+                case "blockedKeys":
+                    report.blocked = BlockedKeys(
+                        keys: try Self.readKeys(&reader), prefixes: report.blocked?.prefixes ?? [])
+                case "blockedPrefixes":
+                    report.blocked = BlockedKeys(
+                        keys: report.blocked?.keys ?? [], prefixes: try Self.readKeys(&reader))
+                case "later":
                     try reader.readArray { reader throws(JSONReader.ParseError) in
-                        report.unusedKeys.append(Base64.decode(try reader.readString()) ?? [])
+                        report.laterPrefixes.append(String(untrusted: try reader.readString()))
                     }
+                case "trying": report.isTrying = try reader.readBool()
                 case "unready": report.isUnready = try reader.readBool()
                 case "idle": report.isIdle = try reader.readBool()
                 case "inApp": report.isInApplication = try reader.readBool()
@@ -171,6 +220,16 @@ public struct SubscriberStatus: Equatable, Sendable {
         self = report
         let suffix: String = StatusKey.suffix(reader: storedReader)
         if range.hasSuffix(suffix) { range.removeLast(suffix.count) }
+    }
+
+    private static func readKeys(_ reader: inout JSONReader) throws(JSONReader.ParseError)
+        -> [[UInt8]]
+    {
+        var keys: [[UInt8]] = []
+        try reader.readArray { reader throws(JSONReader.ParseError) in
+            keys.append(Base64.decode(try reader.readString()) ?? [])
+        }
+        return keys
     }
 
     private static func readRevisions(_ reader: inout JSONReader) throws(JSONReader.ParseError)

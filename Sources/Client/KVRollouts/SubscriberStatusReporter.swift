@@ -18,6 +18,7 @@ public actor SubscriberStatusReporter {
         /// A job takes no change, so it has no status for anybody to wait for. Its failure with staged
         /// values still stops their rollout.
         package var isJob: Bool = false
+        package var blocked: BlockedKeys?
         package var comparison: StagedChange.Comparison = { $0 != $1 }
         /// Whether it still uses an old value of a setting that the second variant changes.
         package var isOutdated: StagedChange.Comparison = { _, _ in false }
@@ -58,9 +59,19 @@ public actor SubscriberStatusReporter {
     ///   - subscriber: the identity to report for.
     ///   - range: the key prefix, which identifies the configuration to operators.
     public init(_ client: KVClient, of subscriber: Subscriber, range: String) {
+        self.init(client, range: range, before: [], StatusPublisher(client, of: subscriber))
+    }
+
+    /// Creates a reporter for one of a program's prefixes.
+    ///
+    /// - Parameter later: the prefixes that take precedence.
+    package init(
+        _ client: KVClient, range: String, before later: [String], _ publisher: StatusPublisher
+    ) {
         self.client = client
-        publisher = StatusPublisher(client)
-        var status = SubscriberStatus(subscriber: subscriber, range: range)
+        self.publisher = publisher
+        var status = SubscriberStatus(subscriber: publisher.subscriber, range: range)
+        status.laterPrefixes = later
         status.process = String(UInt32.random(in: 0x1000_0000...UInt32.max), radix: 16)
         report = status
     }
@@ -68,12 +79,12 @@ public actor SubscriberStatusReporter {
     /// Creates a reporter for one of an agent's ranges and readers. A node's name identifies its
     /// agent, so the status of a restarted agent replaces its predecessor's.
     package init(
-        _ client: KVClient, of subscriber: Subscriber, range: String, isKey: Bool = false,
-        reader: String = "", publisher: StatusPublisher
+        _ client: KVClient, range: String, isKey: Bool = false, reader: String,
+        _ publisher: StatusPublisher
     ) {
         self.client = client
         self.publisher = publisher
-        var status = SubscriberStatus(subscriber: subscriber, range: range)
+        var status = SubscriberStatus(subscriber: publisher.subscriber, range: range)
         status.isKey = isKey
         status.reader = reader
         report = status
@@ -150,6 +161,8 @@ public actor SubscriberStatusReporter {
         report.isUnready = report.isInRollout && (!program.isReady || isRangeEmptied)
         report.isInApplication = program.isInApplication
         report.isIdle = program.isIdle
+        report.isTrying = deliveries.dropFirst().contains { !$0.rollouts.isEmpty }
+        report.blocked = report.triedRevision > 0 ? program.blocked : nil
     }
 
     /// Records a delivery to the subscriber.
@@ -164,6 +177,7 @@ public actor SubscriberStatusReporter {
         if hasChanges || deliveries.isEmpty {
             deliveries.append(Delivery(revision: revision, rollouts: rollouts))
             if deliveries.count > Self.maximumDeliveries { deliveries.removeFirst() }
+            if !rollouts.isEmpty { refresh() }
         } else {
             deliveries[deliveries.count - 1].rollouts = rollouts
         }

@@ -39,6 +39,7 @@ extension Application {
         var isNeeded: Bool {
             isClaim || status != basis.instances[id]?.status || failure != basis.failure
                 || !removedTurns.isEmpty || !proven.isEmpty
+                || basis.instances[id].map(basis.precedesRetry) == true
         }
 
         mutating func forgetLostTurns(before revision: Int64) {

@@ -41,9 +41,8 @@ package struct Application: Sendable {
         /// The revision at which the running values last changed. Instances that run equal values
         /// can have different revisions.
         package var revision: Int64 = 0
-        /// The `barrier` that this status answers, or 0 until the instance has read its values at
-        /// that revision. A wait ignores earlier statuses, which may not know of its write.
-        package var probe: Int64 = 0
+        /// Unused. An instance of 0.11.0 cannot read a status without it.
+        private var probe: Int64 = 0
         /// The failure that applies to its newest values, which is its own or the application's. The
         /// stored `Failure` is over once its readers no longer report it here.
         package var reason: String?
@@ -78,7 +77,7 @@ package struct Application: Sendable {
         package var lastFailure: String?
         /// The `stagedRevisions` of the values that it runs. Once the instance is `ready`, a new one
         /// may start with those staged values.
-        var staged: [Int64]?
+        package var staged: [Int64]?
 
         package init(name: String, state: State, prefixes: [Prefix]? = nil) {
             self.name = name
@@ -128,20 +127,29 @@ package struct Application: Sendable {
     /// What the store keeps of an instance for up to a day after its status has expired.
     package struct Trace: Equatable, Sendable {
         package let name: String
+        /// A later one overrides an earlier one.
         package let prefixes: [Prefix]
+        /// The `seen` of its last status that was `ready`.
+        package let revision: Int64?
+        package let written: Int64
         /// Revoking it forgets the instance.
         package let lease: Int64
 
-        package init(name: String, prefixes: [Prefix], lease: Int64) {
+        package init(
+            name: String, prefixes: [Prefix], revision: Int64? = nil, written: Int64 = 0,
+            lease: Int64
+        ) {
             self.name = name
             self.prefixes = prefixes
+            self.revision = revision
+            self.written = written
             self.lease = lease
         }
     }
 
     /// How a wait for a change ends.
     package enum Outcome: Sendable {
-        case applied, failed, aborted
+        case applied, failed
     }
 
     /// A value can kill kvctl together with its program, so that nobody reports the failure.
@@ -164,9 +172,6 @@ package struct Application: Sendable {
     package var proven: [Prefix: (record: Proven, written: Int64)] = [:]
     package var failure: Failure?
     package var failureWritten: Int64 = 0
-    /// The revision of a wait's barrier key. Writing that key makes every instance read its values
-    /// again, and confirm that.
-    package var barrier: Int64 = 0
     package var retry: Int64 = 0
     /// Changes before this revision do not wait for unready instances.
     package var skip: Int64 = 0
@@ -300,11 +305,18 @@ package struct Application: Sendable {
         instances.values.contains { $0.status.stall != nil && $0.status.waitingSince != nil }
     }
 
-    /// The outcome of the changes before a barrier; nil while it is open.
-    package func outcome(ofBarrier written: Int64) -> Outcome? {
-        // A restore from a backup has removed the barrier, and perhaps the change.
-        guard barrier >= written else { return .aborted }
-        let answers: [Instance] = statuses.filter { $0.probe >= written }
+    /// Whether a status has a failure from before the last retry. The instance writes it again even if
+    /// nothing has changed, so that a wait can tell the new result from the old one.
+    func precedesRetry(_ instance: (status: Instance, written: Int64)) -> Bool {
+        instance.status.reason != nil && instance.written < retry
+    }
+
+    /// The outcome of a change; nil while it is open.
+    ///
+    /// - Parameter informed: the IDs of the instances whose statuses show that they have read it.
+    package func outcome(knownTo informed: Set<String>) -> Outcome? {
+        let answers: [Instance] = instances.filter { informed.contains($0) && !precedesRetry($1) }
+            .map(\.value.status)
         let held: [Instance] = answers.filter { $0.reason != nil }
         if held.contains(where: { $0.state == .stopped || $0.name == failure?.instance }) {
             return .failed

@@ -23,6 +23,8 @@ package struct ProgramPolicy: Sendable {
     /// The time that a balancer needs to notice a registration.
     package var rejoinTime: Duration
     package var readyTimeout: Duration
+    /// Completes the reason of a failure that others will read.
+    package var explain: @Sendable (String) -> String = { $0 }
 
     package init(
         name: String, reloadSignal: Int32? = nil, minimumUptime: Duration = .zero,

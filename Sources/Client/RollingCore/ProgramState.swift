@@ -436,20 +436,23 @@ package struct ProgramState<Values: ProgramValues> {
         let isLateCrash: Bool = isSettled && hasExited && health == .healthy
         let failsCanary: Bool = !isBehind && (isLateCrash || rolling == nil)
         guard origin == .turn || failsCanary else {
-            return setAside(current, reason, until: .nextResult)
+            setAside(current, reason, until: .nextResult)
+            return
         }
         let hasStarted: Bool = if case .launching = phase { false } else { true }
-        setAside(current, reason, until: hasStarted ? .retry : endOfDeliveryFailure)
+        let report: String = setAside(
+            current, reason, until: hasStarted ? .retry : endOfDeliveryFailure)
         if origin == .turn, isOpenChange(current) {
-            rolling?.report(reason, of: current, good: fallbacks[0], target)
+            rolling?.report(report, of: current, good: fallbacks[0], target)
         }
     }
 
     /// The values have failed `--check`, or cannot be written.
     private mutating func failToDeliver(_ version: Version, _ reason: String) {
-        setAside(version, reason, until: health == .healthy ? endOfDeliveryFailure : .nextResult)
+        let report: String = setAside(
+            version, reason, until: health == .healthy ? endOfDeliveryFailure : .nextResult)
         if health == .healthy, isOpenChange(version) {
-            rolling?.report(reason, of: target.version, good: current, target)
+            rolling?.report(report, of: target.version, good: current, target)
         }
         note("\(reason); the program keeps its previous values")
     }
@@ -459,15 +462,19 @@ package struct ProgramState<Values: ProgramValues> {
         version.values == target.values || !isCatchUp(version)
     }
 
+    /// Returns the reason as others read it.
+    @discardableResult
     private mutating func setAside(
         _ version: Version, _ reason: String, until end: ProgramTarget<Values>.FailureEnd
-    ) {
+    ) -> String {
+        let report: String = policy.explain(reason)
         lastFailure = "revision \(version.changedAt): \(reason)"
-        target.recordFailure(reason, of: version.values, until: end)
+        target.recordFailure(report, of: version.values, until: end)
         // A subscriber's report stops a canary rollout.
         if end != .nextResult, isOpenChange(version) {
-            effects.append(.failed(reason, revision: version.revision))
+            effects.append(.failed(report, revision: version.revision))
         }
+        return report
     }
 
     // MARK: - Choosing values

@@ -471,7 +471,6 @@ package struct RollingState<Values: ProgramValues> {
         status.staged = staged.isEmpty ? nil : staged.sorted()
         status.revision = program.current.changedAt
         status.seen = target.seenRevision
-        status.probe = target.seenRevision >= application.barrier ? application.barrier : 0
     }
 
     private func state(of program: Program) -> Application.Instance.State {

@@ -28,7 +28,7 @@ struct Vacancies {
     /// The present instances that have been available. Another one's departure takes nothing away.
     private var haveServed: Set<String> = []
     private var ends: [String: Vacancy] = [:]
-    /// How often turns were lost since an instance last became up to date.
+    /// How often turns were lost since an instance last became up to date, or a change stopped.
     private var rounds: Int = 0
     private var lastLoss: Int64 = 0
 
@@ -66,7 +66,9 @@ struct Vacancies {
         let hasProgressed: Bool = new.instances.contains {
             $0.value.status.state == .ready && old.instances[$0.key]?.status.state != .ready
         }
-        if hasProgressed { rounds = 0 }
+        // The losses that have stopped one change must not count against its fix.
+        let hasStopped: Bool = new.failure != nil && new.failureWritten != old.failureWritten
+        if hasProgressed || hasStopped { rounds = 0 }
         for (id, last) in old.instances where new.instances[id] == nil {
             let hadTurn: Bool = last.status.hasTurn && last.written > joined
             if hadTurn {

@@ -5,9 +5,9 @@ import KVCore
 /// Counts the subscribers whose status, `martlet/instances/NAME/RANGE`, reports a failure. It leaves
 /// the instances of applications to `BlockedChangeCounts`.
 enum FailedSubscribers {
-    /// Statuses beyond either limit are not counted.
-    private static let maxStatuses: Int64 = 10_000
-    private static let maxBytes: Int = 2 << 20
+    /// Statuses beyond either limit are not counted. Their traces use up half of each.
+    private static let maxStatuses: Int64 = 20_000
+    private static let maxBytes: Int = 4 << 20
     private static let slash: UInt8 = UInt8(ascii: "/")
 
     static func count(read: (_ start: [UInt8], _ end: [UInt8], _ limit: Int64) -> [KeyVersion])

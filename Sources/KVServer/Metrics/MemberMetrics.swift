@@ -106,6 +106,7 @@ struct MemberMetrics {
         }
         text.add(.stoppedChanges, changes.stopped + FailedSubscribers.count(read: replica.pairs))
         text.add(.stalledChanges, changes.stalled)
+        text.add(.lostReaders, LostReaders.count(read: replica.pairs))
     }
 
     private func addSizes(_ status: MemberStatus, to text: inout MetricsText) {

@@ -170,6 +170,9 @@ extension Metric {
     static let stalledChanges = Metric(
         .gauge, "martlet_rolling_changes_stalled",
         "Applications whose rolling change waits for an operator or for an instance to recover.")
+    static let lostReaders = Metric(
+        .gauge, "martlet_lost_readers",
+        "Readers that have vanished without leaving, and may still serve old values.")
     static let alarms = Metric(
         .gauge, "martlet_alarm_active", "Whether an alarm of this kind is active.")
     static let connections = Metric(

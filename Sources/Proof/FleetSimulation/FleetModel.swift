@@ -34,8 +34,9 @@ final class FleetModel {
     var lostTurns: Set<String> = []
     private(set) var now: Int = 0
     private var log: [(time: Int, text: () -> String)] = []
-    /// The barrier of a waiting pipeline, and the number of writes before it.
-    private var watched: (barrier: Int64, writes: Int)?
+    /// The revision at which a pipeline began to wait, and the number of writes before it.
+    private var watched: (revision: Int64, writes: Int)?
+    private var restoredAt: Int64 = 0
     /// The earliest action is the last.
     private var scheduled: [(time: Int, action: () -> Void)] = []
 
@@ -137,6 +138,7 @@ final class FleetModel {
         record("restore of revision \(backup.keys.revision)")
         let revision: Int64 = store.keys.revision + 1_000
         store = backup
+        restoredAt = revision
         commit { $0.revision = revision }
         compact()
         reread()
@@ -166,26 +168,35 @@ final class FleetModel {
 
     /// Starts `rollout status --wait`. A success without the change is a violation.
     func watchOutcome() {
-        commit { $0.barrier = $0.revision }
-        watched = (store.keys.barrier, store.writes.count)
-        reread()
+        watched = (store.keys.revision, store.writes.count)
+        judgeOutcome()
     }
 
     func outcome(seconds: Int = 300) -> Application.Outcome? {
+        let revision: Int64 = store.keys.revision
         watchOutcome()
         run(milliseconds: seconds * 1_000) { self.watched == nil }
-        return store.keys.outcome(ofBarrier: store.keys.barrier)
+        return outcome(ofValuesAt: revision)
+    }
+
+    /// As `ApplicationProgress`.
+    private func outcome(ofValuesAt revision: Int64) -> Application.Outcome? {
+        let informed: [FleetInstance] = instances.filter { instance in
+            guard let seen = store.keys.instances[instance.id]?.status.seen else { return false }
+            return seen >= revision
+                || store.version(for: instance.machine, at: seen).values
+                    == store.version(for: instance.machine, at: revision).values
+        }
+        return store.keys.outcome(knownTo: Set(informed.map(\.id)))
     }
 
     private func judgeOutcome() {
-        guard let (barrier, count) = watched, let outcome = store.keys.outcome(ofBarrier: barrier)
-        else {
-            return
-        }
+        guard let (start, count) = watched, let outcome = outcome(ofValuesAt: start) else { return }
         watched = nil
         guard outcome == .applied else { return }
-        let revisions: [Int64] = [barrier] + store.writes.dropFirst(count).map(\.revision)
-        for instance in living where store.keys.instances[instance.id] != nil {
+        let revisions: [Int64] = [start] + store.writes.dropFirst(count).map(\.revision)
+        // A wait cannot tell that a status comes from a backup. The manual states that limit.
+        for instance in living where store.keys.instances[instance.id]?.written ?? 0 > restoredAt {
             let accepted: [FleetValues] = revisions.map {
                 store.version(for: instance.machine, at: $0).values
             }

@@ -65,7 +65,7 @@ struct FleetStore {
         let id: String = write.id
         let basis: Application = write.basis
         var written: [Int64] = keys.instances.values.map(\.written) + keys.turns.values
-        written += keys.proven.values.map(\.written) + [keys.barrier, keys.retry]
+        written += keys.proven.values.map(\.written) + [keys.retry]
         guard keys.instances[id]?.written == basis.instances[id]?.written,
             keys.failureWritten == basis.failureWritten,
             write.proven.allSatisfy({

@@ -1,6 +1,6 @@
 // The statuses that subscribers report, as in SubscriberStatus.swift.
 
-import { isEqual, keyText, startsWith, textOf, toBase64, utf8 } from './bytes.js';
+import { isEqual, keyText, listedKeys, startsWith, textOf, toBase64, utf8 } from './bytes.js';
 import { followedPairs, freshPairs } from './fleet.js';
 import { mayRead } from './permissions.js';
 import { instancesPrefix } from './reserved.js';
@@ -26,7 +26,8 @@ import { prefixSpan } from './spans.js';
  * @property {boolean} [inApp] Whether its failure also shows as a stopped rolling change.
  * @property {string} [refusal]
  * @property {number} [tried] The revision that the refusal is about.
- * @property {string[]} [working] The keys whose values as of `tried` are in effect nevertheless, in Base64.
+ * @property {string[]} [blockedKeys] If present, the values as of `tried` are in effect, except for these keys.
+ * @property {string[]} [blockedPrefixes] And for these prefixes. Both are in Base64.
  * @property {string[]} [later] The prefixes that take precedence over its range, the strongest last.
  * @property {object} [labels]
  * @property {boolean} isTrace A trace is a reduced status, which outlasts a reader that vanishes without leaving.
@@ -100,7 +101,8 @@ export async function followedStatuses(signal = null) {
  * @param {Uint8Array} key
  * @returns {boolean}
  */
-export const isWorking = ({ working }, key) => Array.isArray(working) && working.includes(toBase64(key));
+export const isWorking = ({ blockedKeys, blockedPrefixes }, key) => Array.isArray(blockedKeys) &&
+  !blockedKeys.includes(toBase64(key)) && !listedKeys(blockedPrefixes).some((prefix) => startsWith(key, prefix));
 
 /**
  * @param {Report} report

@@ -1,5 +1,7 @@
 import FoundationEssentials
 import KVClient
+import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletRollingCore
 import MartletSettings
@@ -12,27 +14,26 @@ import MartletSettings
 /// any unreported failure. Only then does it revoke the lease, because the next instance could
 /// otherwise take the failed values.
 ///
-/// The instance's trace has a lease of its own, which lasts a day. It shows that the instance is
+/// The instance's trace is on the process's second lease. It shows that the instance is
 /// lost if its status expires, until an orderly exit or a replacement revokes that lease.
 actor ApplicationSession {
     private static let retryPause: Duration = .milliseconds(500)
-    private static let traceSeconds: Int64 = 24 * 60 * 60
 
     nonisolated let id = String(UInt64.random(in: 0 ... .max), radix: 16)
     private let client: KVClient
     private let keys: ApplicationKeys
     private let registration: RegistrationOptions
     private let options: ApplicationKeys.Options
-    /// Holds only the lease. The status is part of transactions that `RollingState` decides.
-    private let lease: KeyReconciler
-    private let traceLease: KeyReconciler
-    private var task: Task<Void, Never>?
+    /// Holds the leases. The status is part of transactions that `RollingState` decides.
+    private let publisher: StatusPublisher
+    private var hasJoined: Bool = false
     private var succession: Succession
     private var rejection: KVClientError?
 
+    /// - Parameter named: has the statuses of `--as`.
     init(
         _ client: KVClient, _ keys: ApplicationKeys, _ registration: RegistrationOptions,
-        name: String, prefixes: [[UInt8]]
+        name: String, prefixes: [[UInt8]], sharing named: StatusPublisher?
     ) {
         self.client = client
         self.keys = keys
@@ -40,8 +41,10 @@ actor ApplicationSession {
         options = ApplicationKeys.Options(
             name: name, prefixes: prefixes.map { Data($0) },
             put: registration.put.map { Data($0.key) })
-        lease = KeyReconciler(client, ttlSeconds: registration.ttl.seconds, isManaged: nil)
-        traceLease = KeyReconciler(client, ttlSeconds: Self.traceSeconds, isManaged: nil)
+        let ttl: Int64 = registration.ttl.seconds
+        publisher =
+            named.flatMap { $0.ttlSeconds == ttl ? $0 : nil }
+            ?? StatusPublisher(client, of: Subscriber(name: name), ttlSeconds: ttl)
         succession = Succession(id: id, name: name, ttl: .seconds(registration.ttl.seconds))
     }
 
@@ -83,27 +86,19 @@ actor ApplicationSession {
 
     /// Returns whether the write has committed, or after a pause nil if that is unknown.
     func commit(_ write: Application.Write) async -> Bool? {
-        if task == nil {
-            lease.declare([])
-            traceLease.declare([])
-            task = Task { [lease, traceLease] in
-                async let _ = traceLease.run()
-                await lease.run()
-            }
-        }
+        hasJoined = true
         var leaseID: Int64 = 0
         var traceID: Int64 = 0
         do throws(KVClientError) {
-            leaseID = try await lease.settle()
-            traceID = try await traceLease.settle()
+            (leaseID, traceID) = try await publisher.sharedLeases()
             return try await client.commit(
                 keys.transaction(write, options, lease: leaseID, traceLease: traceID)
             ).succeeded
         } catch {
             if error.kind == .refused(.notFound) {
-                for (holder, id) in [(lease, leaseID), (traceLease, traceID)]
+                for id in [leaseID, traceID]
                 where (try? await client.leaseTimeToLive(id).ttl) ?? 0 < 0 {
-                    holder.noteLoss(ofLease: id)
+                    publisher.noteLoss(ofLease: id)
                 }
             } else if error != rejection, !Task.isCancelled {
                 rejection = error
@@ -116,13 +111,10 @@ actor ApplicationSession {
 
     /// Leaves the application. A turn whose key stays counts as lost.
     func end(reporting failure: Application.Failure?, losesTurn: Bool) async {
-        guard let task else { return }
-        task.cancel()
-        await task.value
+        guard hasJoined else { return }
         var operations: [KVTransaction.Operation] = losesTurn ? [] : [.delete(.key(keys.turn(id)))]
         if let failure { operations.append(.put(keys.failure, ApplicationKeys.encoded(failure))) }
-        guard (try? await client.commit(KVTransaction(then: operations))) != nil else { return }
-        try? await traceLease.end()
-        try? await lease.end()
+        let isStored: Bool = (try? await client.commit(KVTransaction(then: operations))) != nil
+        await publisher.exit(isStored ? .orderly : .unreported)
     }
 }

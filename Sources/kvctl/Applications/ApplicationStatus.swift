@@ -7,43 +7,39 @@ import MartletRollingCore
 /// `kvctl rollout status --app`: shows a rolling change, and with `--wait` waits for its outcome.
 struct ApplicationStatus {
     let app: ApplicationKeys
-    let waiting: WaitOptions
     let globals: GlobalOptions
 
-    func run() async throws {
-        let client: KVClient = try globals.makeClient()
-        let loop: WaitLoop = waiting.begin()
-        var wait = ApplicationWait(
-            app, try await loop.retrying { try await app.readExisting(client) })
-        var outcome: RolloutOutcome?
-        var canary: StoredRollout?
-        if waiting.wait {
-            outcome = try await loop.poll {
-                try await wait.refresh(client, loop)
-                guard wait.outcome == .applied else { return (wait.outcome, wait.progress) }
-                if try await wait.isChangeReverted(client) { return (.aborted, wait.progress) }
-                canary = try await wait.stoppedRollout(client)
-                return (canary == nil ? .applied : .failed, wait.progress)
-            }
+    func show(_ client: KVClient) async throws {
+        let records = try await ReaderRecords(of: [app.all], in: client)
+        try app.checkExists(records.applications[app.name])
+        let lost: [Reader] = Reader.lost(in: records)
+        let change = RollingChange(
+            name: app.name, state: records.applications[app.name] ?? Application())
+        write(
+            await change.explained(client, globals),
+            lost.isEmpty ? [] : [("lost", .array(lost.map { $0.json(globals) }))])
+        if globals.writeOut != .json, let notice = Reader.lossNotice(lost, globals) {
+            Output.write(TerminalLines.bytes([notice]))
         }
-        let change: RollingChange = await wait.change.explained(client, globals)
+    }
+
+    func wait(_ loop: WaitLoop, _ client: KVClient) async throws {
+        var wait = try await ReaderWait(for: .application, of: [app], loop, client, globals)
+        try app.checkExists(wait.records.applications[app.name])
+        let result: ReaderWait.Result = await wait.run()
+        if let change = result.changes.first?.change {
+            // The change has the cause of its own stop.
+            write(
+                change,
+                wait.json(result).filter { $0.0 != "failure" || change.state.stopReason == nil })
+        }
+        try wait.finish(result)
+    }
+
+    private func write(_ change: RollingChange, _ members: [(String, JSON)]) {
         let printer: Printer = globals.printer
-        let lost: [Reader] = wait.state.lostInstances.map {
-            Reader(lost: $0.name, app: app.name, lease: $0.lease, globals)
-        }
-        let canaryFailure: String? = canary?.failureAdvice.map {
-            "a canary rollout has stopped: \($0)"
-        }
-        if printer.format == .json {
-            var more: [(String, JSON)] = lost.isEmpty ? [] : [("lost", .array(lost.map(\.json)))]
-            if let canaryFailure { more.append(("failure", .string(canaryFailure))) }
-            Output.write(printer.adding(more).jsonLine(change.json(outcome: outcome)))
-        } else {
-            Output.write(change.text(printer) + TerminalLines.bytes(lost.compactMap(\.lossNotice)))
-        }
-        if let canaryFailure { throw CommandFailure(canaryFailure) }
-        if let outcome, let failure = change.failure(of: outcome, limit: loop.limit) {
-            throw failure
-        }
+        Output.write(
+            printer.format == .json
+                ? printer.adding(members).jsonLine(change.json()) : change.text(printer))
     }
 }

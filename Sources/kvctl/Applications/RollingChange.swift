@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletJSONCoding
 import MartletRollingCore
@@ -20,17 +21,13 @@ struct RollingChange {
         self.state = state
     }
 
-    /// Those that are in progress or have stopped; nil if the caller may read no application.
-    static func all(_ client: KVClient) async throws(KVClientError) -> [RollingChange]? {
-        do throws(KVClientError) {
-            return try await ApplicationKeys.readAll(client).map(RollingChange.init).filter {
+    /// Those that are in progress or have stopped.
+    static func all(in records: ReaderRecords) -> [RollingChange] {
+        records.applications.sorted { $0.key < $1.key }.map { RollingChange(name: $0, state: $1) }
+            .filter {
                 $0.state.stopReason != nil || $0.state.stall != nil || $0.state.hasAbandonedChange
                     || $0.state.statuses.contains(where: \.isInChange)
             }
-        } catch {
-            guard error.kind == .refused(.permissionDenied) else { throw error }
-            return nil
-        }
     }
 
     var prefixes: [Application.Prefix] {
@@ -52,11 +49,6 @@ struct RollingChange {
     private var skipsUnready: Bool { stall != nil && state.waitsForUnready }
     private var unready: [String] { state.statuses.filter(\.isUnready).map(\.name) }
 
-    /// The stall, with the instances that cause it.
-    var stallWithNames: String? {
-        stall.map { $0 + (unready.isEmpty ? "" : ": \(Words.list(unready))") }
-    }
-
     /// Adds what has changed if the change has stopped, and the command that releases it.
     func explained(_ client: KVClient, _ globals: GlobalOptions) async -> RollingChange {
         var result: RollingChange = self
@@ -68,6 +60,24 @@ struct RollingChange {
     func retryCommand(_ globals: GlobalOptions) -> String {
         globals.connection.suggestion(
             "kvctl rollout retry --app \(name.shellQuoted)\(skipsUnready ? " --skip-unready" : "")")
+    }
+
+    /// Why a wait for this change has not succeeded; nil if it has.
+    func failure(of outcome: WaitOutcome, limit: DurationArgument) -> String? {
+        let retry: String = retryCommand.map { ", or run: \($0)" } ?? ""
+        guard outcome != .failed else {
+            return "the change has stopped (\(state.stopReason ?? "")); correct the values\(retry)"
+        }
+        guard outcome == .timedOut else { return nil }
+        let rest: String =
+            if let stall = state.stallWithNames {
+                "the change is stalled (\(stall)); repair the instances\(retry)"
+            } else if state.instances.isEmpty {
+                "no instance is running; start one with kvctl run --app \(name.shellQuoted)"
+            } else {
+                "the change continues"
+            }
+        return "timed out after \(limit); \(rest)"
     }
 
     func title(_ printer: Printer) -> [UInt8] {
@@ -115,7 +125,7 @@ struct RollingChange {
         return printer.columns(columns.map(\.title), rows)
     }
 
-    func json(outcome: RolloutOutcome? = nil) -> JSON {
+    func json(outcome: WaitOutcome? = nil) -> JSON {
         let instances: [JSON] = state.statuses.map { status in
             let failure: [(String, JSON)] =
                 status.lastFailure.map { [("last_failure", .string($0))] } ?? []

@@ -1,4 +1,5 @@
 import ArgumentParser
+import MartletChanges
 import MartletClientCommand
 import MartletRollingCore
 

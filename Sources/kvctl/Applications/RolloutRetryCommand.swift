@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVClient
+import MartletChanges
 import MartletClientCommand
 import MartletRollingCore
 
@@ -17,6 +18,8 @@ extension RolloutCommand {
                 "Do not count unready instances against --max-unavailable, for the current change.")
         var skipUnready: Bool = false
 
+        @OptionGroup var waiting: WaitOptions
+
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
@@ -30,7 +33,10 @@ extension RolloutCommand {
             _ = try await writing(check: "kvctl rollout status --app \(app.name.shellQuoted)") {
                 () throws(KVClientError) in try await client.commit(retry)
             }
-            Output.write(globals.printer.result("OK", [("app", .string(app.name))]))
+            guard waiting.wait else {
+                return Output.write(globals.printer.result("OK", [("app", .string(app.name))]))
+            }
+            try await ApplicationStatus(app: app, globals: globals).wait(waiting.begin(), client)
         }
 
         private func noteIfIneffective(_ state: Application) {

@@ -10,15 +10,15 @@ extension Printer {
     ///
     /// - Parameters:
     ///   - causes: for the prefixes of rollouts that have failed.
-    ///   - outcome: the result of a wait.
+    ///   - members: the result of a wait, for JSON.
     func rollouts(
         _ state: Rollouts.State, _ causes: [[UInt8]: FailedChange], _ changes: [RollingChange],
-        _ readers: [Reader], outcome: RolloutOutcome?
+        _ readers: [Reader], members: [(String, JSON)], _ globals: GlobalOptions
     ) -> [UInt8] {
         if format == .json {
-            var result: [(String, JSON)] = outcome.map { [("outcome", .string($0.rawValue))] } ?? []
+            var result: [(String, JSON)] = members
             if !changes.isEmpty { result.append(("apps", .array(changes.map { $0.json() }))) }
-            result.append(("readers", .array(readers.map(\.json))))
+            result.append(("readers", .array(readers.map { $0.json(globals) })))
             return jsonLine(.object(Self.json(state) + result))
         }
         var text = TextBuilder()

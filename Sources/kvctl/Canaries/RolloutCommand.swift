@@ -31,21 +31,21 @@ struct RolloutCommand: AsyncParsableCommand {
     fileprivate static func readAll(_ client: KVClient) async throws
         -> (Rollouts.State, [RollingChange])
     {
-        let changes: [RollingChange]? = try await RollingChange.all(client)
-        do {
-            let state: Rollouts.State = try await Rollouts(client).state()
-            if changes == nil {
-                Output.note(
-                    "kvctl: rolling changes are omitted without permission under martlet/apps/")
-            }
-            return (state, changes ?? [])
-        } catch let error as KVClientError where error.kind == .refused(.permissionDenied) {
-            guard let changes else { throw error }
+        var records = ReaderRecords()
+        let denied: [KeyRange] = try await client.complete(&records)
+        let lacksChanges: Bool = denied.contains(ReaderRecords.applicationRange)
+        let lacksCanaries: Bool = denied.contains(where: Rollouts.ranges.contains)
+        // Reading them again names the missing permission.
+        if lacksChanges, lacksCanaries { _ = try await Rollouts(client).state() }
+        if lacksChanges {
+            Output.note("kvctl: rolling changes are omitted without permission under martlet/apps/")
+        } else if lacksCanaries {
             Output.note(
                 "kvctl: canary rollouts are omitted without permission to read martlet/rollouts/ "
                     + "and martlet/instances/")
-            return (Rollouts.State(), changes)
+            records.replace(ReaderRecords.rolloutRange, with: ([], 0))
         }
+        return (Rollouts.State(records), RollingChange.all(in: records))
     }
 
     struct List: AsyncParsableCommand {
@@ -68,14 +68,13 @@ struct RolloutCommand: AsyncParsableCommand {
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "status",
-            abstract: "Show which readers run the current values, and which keys the others lack.",
+            abstract: "Show the rollouts and rolling changes of a prefix, and its readers.",
             discussion: """
-                Readers are the instances of kvctl run --app, agents, and subscribers with a name.
-
-                With --wait, exits with 0 once all selected subscribers, and at least one, are \
-                ready with the staged values, or the rollout is promoted. Values that affect any \
-                subscriber must affect a selected one. It exits with 1 if a \
-                subscriber fails or the rollout is aborted, and with 4 if the time runs out.
+                With --wait and a canary rollout, exits with 0 once all selected readers, and at \
+                least one, are ready with the staged values, or the rollout is promoted. Values that \
+                affect any reader must affect a selected one. It exits with 1 if a reader fails or \
+                the rollout is aborted, and with 4 if the time runs out. Without a canary rollout, \
+                it waits as kvctl readers --wait does.
 
                 With --app, shows the instances of kvctl run --app instead. --wait then \
                 exits with 0 once all run the current values, and with 1 if the change or a \
@@ -100,28 +99,61 @@ struct RolloutCommand: AsyncParsableCommand {
             if prefix != nil, app != nil {
                 throw ValidationError("give a prefix or --app, not both")
             }
-            guard prefix != nil || app != nil || !waiting.wait else {
+            guard prefix?.isEmpty == false || app != nil || !waiting.wait else {
                 throw ValidationError(
-                    "--wait needs a rollout's prefix or --app; see kvctl rollout list")
+                    "--wait needs a key, a prefix or --app; see kvctl rollout list")
             }
         }
 
         func run() async throws {
-            if let app {
-                return try await ApplicationStatus(app: app, waiting: waiting, globals: globals)
-                    .run()
-            }
             let rollouts = Rollouts(try globals.makeClient())
+            let loop: WaitLoop = waiting.begin()
+            if let app {
+                let status = ApplicationStatus(app: app, globals: globals)
+                guard waiting.wait else { return try await status.show(rollouts.client) }
+                return try await status.wait(loop, rollouts.client)
+            }
             let text: String = prefix ?? ""
             guard waiting.wait else {
                 await noteApplication(named: text, rollouts.client)
                 return try await show(text, rollouts)
             }
-            var wait = try await RolloutWait(rollouts, prefix: text, waiting.begin(), globals)
-            let outcome: RolloutOutcome = try await wait.run()
-            let state: Rollouts.State = wait.state.overlapping(wait.entry.rollout.prefix)
-            try await write(state, [], of: text, outcome, rollouts.client)
+            let feed = RecordFeed(rollouts.client)
+            // The wait for a canary explains a missing permission.
+            let isKnown: Bool = try await loop.retrying {
+                try await ifPermitted { try await feed.follow(ReaderRecords.rolloutRange) } != nil
+            }
+            if isKnown, (try? Rollouts.State(feed.records).find(text)) == nil {
+                return try await waitForValues(of: text, loop, feed, rollouts.client)
+            }
+            var wait = try await RolloutWait(rollouts, prefix: text, loop, globals, feed: feed)
+            let outcome: WaitOutcome = try await wait.run()
+            var records: ReaderRecords = wait.records
+            try await rollouts.client.complete(&records)
+            try await write(
+                Rollouts.State(records).overlapping(wait.entry.rollout.prefix), [], of: text,
+                [("outcome", .string(outcome.rawValue))], rollouts.client)
             try wait.check(outcome)
+        }
+
+        private func waitForValues(
+            of text: String, _ loop: WaitLoop, _ feed: RecordFeed, _ client: KVClient
+        ) async throws {
+            await noteApplication(named: text, client)
+            var wait = try await ReaderWait(
+                for: .current(.ranges(Subtree(text: text).ranges), name: text.shellQuoted), of: [],
+                loop, client, globals, feed: feed)
+            let result: ReaderWait.Result = await wait.run()
+            let prefix: [UInt8] = DirectoryPrefix(text.rawBytes).bytes
+            do {
+                try await write(
+                    Rollouts.State(wait.records).overlapping(prefix),
+                    RollingChange.all(in: wait.records).filter { $0.overlaps(prefix) }, of: text,
+                    wait.json(result), client)
+            } catch let error as KVClientError where result.failure != nil {
+                Output.printError("\(error)")
+            }
+            try wait.finish(result)
         }
 
         /// The argument is a prefix, but users also type an application's name.
@@ -130,13 +162,13 @@ struct RolloutCommand: AsyncParsableCommand {
                 (try? await keys.readExisting(client)) != nil
             else { return }
             let command: String = globals.connection.suggestion(
-                "kvctl rollout status --app \(name.shellQuoted)")
+                "kvctl rollout status --app \(name.shellQuoted)" + (waiting.wait ? " --wait" : ""))
             Output.note("kvctl: for the application \(name.shellQuoted), run: \(command)")
         }
 
         private func write(
             _ state: Rollouts.State, _ changes: [RollingChange], of text: String,
-            _ outcome: RolloutOutcome?, _ client: KVClient
+            _ members: [(String, JSON)], _ client: KVClient
         ) async throws {
             var causes: [[UInt8]: FailedChange] = [:]
             for entry in state.entries where !entry.failures.isEmpty {
@@ -144,25 +176,15 @@ struct RolloutCommand: AsyncParsableCommand {
             }
             var explained: [RollingChange] = []
             for change in changes { explained.append(await change.explained(client, globals)) }
-            let readers: [Reader] = try await readers(of: text, client)
+            var view = try await ReaderView(of: .ranges(Subtree(text: text).ranges), client)
+            let readers: [Reader] = try await view.readers(state.records.allReports)
             Output.write(
-                globals.printer.rollouts(state, causes, explained, readers, outcome: outcome))
-        }
-
-        private func readers(of text: String, _ client: KVClient) async throws -> [Reader] {
-            let reports: [ReaderReport] = ReaderReport.all(
-                try await ifPermitted { try await client.subscriberStatuses() },
-                try await ifPermitted { try await ApplicationKeys.readAll(client) })
-            var view = try await ReaderView(
-                of: .ranges(Subtree(text: text).ranges), client, globals)
-            return try await view.readers(reports)
-        }
-
-        private func ifPermitted<Item>(_ read: () async throws -> [Item]) async throws -> [Item] {
-            do {
-                return try await read()
-            } catch let error as KVClientError where error.kind == .refused(.permissionDenied) {
-                return []
+                globals.printer.rollouts(
+                    state, causes, explained, readers, members: members, globals))
+            if members.isEmpty, globals.writeOut != .json,
+                let notice = Reader.lossNotice(readers, globals)
+            {
+                Output.note("kvctl: \(notice)")
             }
         }
 
@@ -171,7 +193,7 @@ struct RolloutCommand: AsyncParsableCommand {
             let prefix: [UInt8] = DirectoryPrefix(text.rawBytes).bytes
             let state: Rollouts.State = all.overlapping(prefix)
             let changes: [RollingChange] = allChanges.filter { $0.overlaps(prefix) }
-            try await write(state, changes, of: text, nil, rollouts.client)
+            try await write(state, changes, of: text, [], rollouts.client)
             guard state.entries.isEmpty, changes.isEmpty, let twin = SlashHint.twin(of: prefix)
             else { return }
             guard let other = all.overlapping(twin).entries.first else {
@@ -191,11 +213,13 @@ struct RolloutCommand: AsyncParsableCommand {
 
         @OptionGroup var reason: ReasonOption
 
+        @OptionGroup var waiting: WaitOptions
+
         @OptionGroup var globals: GlobalOptions
 
         func run() async throws {
             let rollouts = Rollouts(try globals.makeClient(reason: reason))
-            let entry = try await rollouts.find(prefix, globals).entry
+            let entry = try await rollouts.find(prefix, globals, read: rollouts.state).entry
             let (promoted, revisions) = try await rollouts.store.promotedPart(of: entry)
             try await rollouts.store.end(entry)
             if promoted > 0 {
@@ -208,13 +232,17 @@ struct RolloutCommand: AsyncParsableCommand {
                     "kvctl: an interrupted promotion has already made \(Words.count(promoted, "value")) stable. To revert: "
                         + commands.joined(separator: " && "))
             }
-            Output.write(
-                globals.printer.result(
-                    "OK",
-                    [
-                        ("prefix", .base64(entry.rollout.prefix)),
-                        ("promoted", .integer(Int64(promoted))),
-                    ]))
+            let members: [(String, JSON)] = [
+                ("prefix", .base64(entry.rollout.prefix)), ("promoted", .integer(Int64(promoted))),
+            ]
+            if !waiting.wait || globals.writeOut != .json {
+                Output.write(globals.printer.result("OK", members))
+            }
+            guard waiting.wait else { return }
+            var wait = try await ReaderWait(
+                for: .reverted(.keys(Set(entry.values.map(StoredRollout.stableKey)))), of: [],
+                waiting.begin(), rollouts.client, globals)
+            try await wait.run(globals.printer) { $0.result("OK", members) }
         }
     }
 }

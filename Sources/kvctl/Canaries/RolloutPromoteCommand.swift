@@ -41,7 +41,7 @@ extension RolloutCommand {
                 globals.connection.suggestion("kvctl rollout promote \(prefix.shellQuoted) \($0)")
             }
             throw CommandFailure(
-                "cannot promote: \(wait.entry.firstFailure ?? wait.progress.summary). To wait for "
+                "cannot promote: \(wait.entry.firstFailure ?? wait.summary). To wait for "
                     + "the subscribers, run: \(commands[0]). To promote untested values, run: \(commands[1])"
             )
         }
@@ -51,13 +51,13 @@ extension RolloutCommand {
             var wait = try await RolloutWait(
                 Rollouts(context.client, store: context.store), prefix: prefix, loop, globals)
             if options.waiting.wait {
-                let outcome: RolloutOutcome = try await wait.run()
+                let outcome: WaitOutcome = try await wait.run()
                 try wait.check(outcome)
                 guard outcome != .promoted else {
                     throw CommandFailure("another client has already promoted this rollout")
                 }
-            } else if requireApplied, wait.progress.verdict == .proven {
-                try await wait.findCrashes(among: wait.progress.applied)
+            } else if requireApplied {
+                _ = try await wait.allows { $0 == .proven }
             }
             let stored: StoredRollout = wait.entry
             let values: String = Words.count(stored.values.count, "value")

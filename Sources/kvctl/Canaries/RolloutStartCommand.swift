@@ -119,7 +119,7 @@ extension RolloutCommand {
                 context.console.write(globals.printer.result(text, members))
             }
             var wait = try await RolloutWait(rollouts, prefix: prefix, waiting.begin(), globals)
-            let outcome: RolloutOutcome = try await wait.run()
+            let outcome: WaitOutcome = try await wait.run()
             globals.writeIfJSON(members + [("outcome", .string(outcome.rawValue))])
             try wait.check(outcome)
         }

@@ -52,15 +52,12 @@ extension RolloutCommand {
         }
 
         private func approve(_ wait: inout RolloutWait) async throws {
-            if wait.progress.verdict.allowsWidening {
-                try await wait.findCrashes(among: wait.progress.applied)
-            }
-            guard !wait.progress.verdict.allowsWidening else { return }
+            guard try await !wait.allows(\.allowsWidening) else { return }
             let waiting: String = globals.connection.suggestion(
                 "kvctl rollout status \(prefix.shellQuoted) --wait")
             let cause: String =
                 wait.entry.failureAdvice
-                ?? "\(wait.progress.summary). To wait for the subscribers, run: \(waiting)"
+                ?? "\(wait.summary). To wait for the subscribers, run: \(waiting)"
             throw CommandFailure(
                 "cannot widen: \(cause). To widen the rollout anyway, add --no-require-applied")
         }

@@ -6,14 +6,17 @@ import MartletRollingCore
 import MartletSettings
 
 extension Rollouts {
-    /// Reads all rollouts, and finds the one that a command's argument names. Without one, the user
+    /// Finds the rollout that a command's argument names. Without one, the user
     /// may mean a rolling change, so the error describes the applications that the argument fits.
-    func find(_ argument: String, isWaiting: Bool = false, _ globals: GlobalOptions) async throws
+    func find(
+        _ argument: String, isWaiting: Bool = false, _ globals: GlobalOptions,
+        read: () async throws -> State
+    ) async throws
         -> (state: State, entry: StoredRollout)
     {
         let failure: any Error
         do {
-            let state: State = try await state()
+            let state: State = try await read()
             return (state, try state.find(argument))
         } catch let error as CommandFailure {
             failure = error

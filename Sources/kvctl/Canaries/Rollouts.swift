@@ -10,18 +10,27 @@ import MartletSettings
 struct Rollouts {
     /// All rollouts and subscriber statuses.
     struct State {
-        var entries: [StoredRollout] = []
-        var reports: [SubscriberStatus] = []
-        var leases: [Int64: [RolloutProgress.Reader]] = [:]
+        private(set) var entries: [StoredRollout]
+        private(set) var reports: [SubscriberStatus]
+        let records: ReaderRecords
+
+        init(_ records: ReaderRecords) {
+            self.records = records
+            entries = records.rollouts
+            reports = records.statuses.map(\.status).sorted {
+                ($0.subscriber.name, $0.label) < ($1.subscriber.name, $1.label)
+            }
+        }
 
         /// The rollouts and statuses that overlap a prefix.
         func overlapping(_ prefix: [UInt8]) -> State {
             func meets(_ other: [UInt8]) -> Bool {
                 other.starts(with: prefix) || prefix.starts(with: other)
             }
-            return State(
-                entries: entries.filter { $0.overlaps(prefix) },
-                reports: reports.filter { meets($0.range.rawBytes) })
+            var part: State = self
+            part.entries = entries.filter { $0.overlaps(prefix) }
+            part.reports = reports.filter { meets($0.range.rawBytes) }
+            return part
         }
 
         /// Finds the rollout of a key or prefix argument.
@@ -35,12 +44,14 @@ struct Rollouts {
                     "\(String(rawBytes: prefix)) has no canary rollout; "
                         + (others.isEmpty
                             ? "start one with kvctl rollout start, or see who runs its values with "
-                                + "kvctl rollout status \(text.shellQuoted)"
+                                + "kvctl readers \(text.shellQuoted)"
                             : "rollouts are in progress for \(others.joined(separator: ", "))"))
             }
             return entry
         }
     }
+
+    static let ranges: [KeyRange] = [ReaderRecords.rolloutRange, ReaderRecords.statusRange]
 
     let store: any KeyStore
     /// For the applications and leases of the subscribers.
@@ -60,13 +71,7 @@ struct Rollouts {
     }
 
     func state() async throws -> State {
-        var state = State(entries: try await store.rollouts())
-        for pair in try await store.state(of: .prefix(ReservedKeys.instances)).pairs {
-            guard let report = SubscriberStatus(pair) else { continue }
-            state.reports.append(report)
-            state.leases[pair.lease, default: []].append(.init(report))
-        }
-        return state
+        State(try await ReaderRecords(of: Self.ranges, in: store))
     }
 
     /// Warns if no running subscriber receives a rollout's values, so that it tests nothing.

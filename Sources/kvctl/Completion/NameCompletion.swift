@@ -2,6 +2,7 @@ import ArgumentParser
 import Glibc
 import KVClient
 import KVDiscovery
+import MartletChanges
 import MartletClientCommand
 import MartletSettings
 

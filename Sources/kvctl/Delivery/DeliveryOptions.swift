@@ -1,4 +1,5 @@
 import ArgumentParser
+import KVRollouts
 import MartletClientCommand
 import MartletConfigDocuments
 import MartletTextDecoding
@@ -64,6 +65,15 @@ struct DeliveryOptions: ParsableArguments {
             "Subscribe to rollouts with this name and these labels.",
             valueName: "name[,label=value…]"))
     var subscriber: String?
+
+    @Flag(help: ArgumentHelp(FailureWording.flagHelp))
+    var reportStderr: Bool = false
+
+    /// Call it once, before any command starts.
+    func beginReports() throws(CommandFailure) -> FailureWording {
+        if reportStderr { try ErrorCapture.begin() }
+        return FailureWording(host: ProcessIdentity.current.host, includesOutput: reportStderr)
+    }
 
     var hasFiles: Bool { env != nil || json != nil || dir != nil }
 

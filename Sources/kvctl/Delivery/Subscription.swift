@@ -12,15 +12,18 @@ struct Subscription: Sendable {
     let identity: Subscriber
     let reports: SubscriberStatusReporter
 
-    /// - Parameter name: the key or prefix under which operators see the subscriber's status.
-    init(_ text: String, _ client: KVClient, to range: KeyRange, named name: String)
-        throws(CommandFailure)
-    {
-        identity = try SubscriberOption.identity(text)
+    /// - Parameters:
+    ///   - name: the key or prefix under which operators see the subscriber's status.
+    ///   - later: the program's prefixes that take precedence.
+    init(
+        _ text: String, _ client: KVClient, _ publisher: StatusPublisher, to range: KeyRange,
+        named name: String, before later: [String] = []
+    ) {
+        identity = publisher.subscriber
         self.text = text
         self.client = client
         self.range = range
-        reports = SubscriberStatusReporter(client, of: identity, range: name)
+        reports = SubscriberStatusReporter(client, range: name, before: later, publisher)
     }
 
     var updates: SubscriberRange {

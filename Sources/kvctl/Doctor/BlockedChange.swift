@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import MartletChanges
 import MartletTextDecoding
 
 /// A rolling change that an instance reports as stopped or stalled.

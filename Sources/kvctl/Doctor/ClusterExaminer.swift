@@ -2,6 +2,7 @@ import EtcdMessages
 import EtcdWire
 import Glibc
 import KVClient
+import MartletChanges
 import MartletReplica
 import MartletSettings
 import NIOCore
@@ -59,10 +60,8 @@ struct ClusterExaminer: Sendable {
             await addLeaderContact(to: &state.members, asking: own)
             if let serving = own.responders.first(where: { $0.response.readFailure == nil }) {
                 state.blockedChanges = await read(BlockedChange.readAll, at: serving.endpoint)
-                let apps = try? await read(ApplicationKeys.readAll, at: serving.endpoint).get()
-                state.lostInstances = (apps ?? []).flatMap { name, application in
-                    application.lostInstances.map { (name, $0) }
-                }
+                state.lostReaders =
+                    (try? await read(Reader.readLost, at: serving.endpoint).get()) ?? []
                 state.access = try? await read(ClusterAccess.read, at: serving.endpoint).get()
                 state.rejections = await read(RejectedValues.readAll, at: serving.endpoint)
             }

@@ -1,7 +1,7 @@
 import EtcdMessages
 import EtcdWire
 import KVClient
-import MartletRollingCore
+import MartletChanges
 
 /// The observations of `kvctl doctor`, which are the input of `Diagnosis`.
 struct ClusterState: Sendable {
@@ -14,7 +14,7 @@ struct ClusterState: Sendable {
     var examined: ObservedCluster?
     /// Other clusters that have a member at one of its peer URLs.
     var relatedClusters: [ObservedCluster] = []
-    var lostInstances: [(app: String, trace: Application.Trace)] = []
+    var lostReaders: [Reader] = []
     var blockedChanges: Result<[BlockedChange], KVClientError> = .success([])
     var rejections: Result<[RejectedValues], KVClientError> = .success([])
     /// Nil if no member could be asked.

@@ -1,9 +1,9 @@
 import KVClient
+import MartletChanges
 import MartletClientCommand
-import MartletRollingCore
 import MartletSettings
 
-/// Rolling changes that have stopped or stalled, values that subscribers reject, and lost instances.
+/// Rolling changes that have stopped or stalled, rejected values, and lost readers.
 extension Diagnosis {
     var changes: [Finding] {
         Self.findings(
@@ -12,16 +12,20 @@ extension Diagnosis {
             + Self.findings(
                 cluster.rejections.map { $0.map(Self.finding) }, of: "subscribers",
                 under: "martlet/instances/")
-            + cluster.lostInstances.map(Self.finding)
+            + lostReaders
     }
 
-    private static func finding(app: String, lost trace: Application.Trace) -> Finding {
-        Finding(
-            check: .changes, verdict: .warning,
-            text:
-                "the instance \(trace.name.shellQuoted) of \(app.shellQuoted) is lost, and may still "
-                + "serve old values. Restore its access; if it is gone for good, forget it",
-            remedies: [Remedy("kvctl lease revoke \(LeaseText.hex(trace.lease))")])
+    private var lostReaders: [Finding] {
+        let lost: [Reader] = cluster.lostReaders
+        guard !lost.isEmpty else { return [] }
+        return [
+            Finding(
+                check: .changes, verdict: .warning,
+                text:
+                    "lost, and perhaps still serving old values: \(Words.list(lost.map(\.title))). "
+                    + "Restore their access, or forget those that are gone for good",
+                remedies: [Remedy(Reader.commandToForget(lost))])
+        ]
     }
 
     private static func findings(

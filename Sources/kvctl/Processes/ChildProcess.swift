@@ -88,6 +88,9 @@ final class ChildProcess: Sendable {
             descriptor = try unnamedFile(bytes)
             posix_spawn_file_actions_adddup2(&actions, descriptor, STDIN_FILENO)
         }
+        if ErrorCapture.descriptor != STDERR_FILENO {
+            posix_spawn_file_actions_adddup2(&actions, ErrorCapture.descriptor, STDERR_FILENO)
+        }
         for (number, stream) in streams.enumerated() {
             posix_spawn_file_actions_adddup2(&actions, stream, Int32(number))
         }
@@ -139,7 +142,8 @@ final class ChildProcess: Sendable {
             default_signals: Inheritance.atStart.defaultSignals.reduce(0) { $0 | 1 << UInt64($1) },
             grace_milliseconds: Int64(grace / .milliseconds(1)), stop_signal: stopSignal,
             death_signal: purpose == .lockHolder || purpose == .check ? SIGKILL : SIGTERM,
-            is_quiet: purpose == .check, has_own_group: purpose.hasOwnGroup)
+            is_quiet: purpose == .check, has_own_group: purpose.hasOwnGroup,
+            error_descriptor: ErrorCapture.descriptor)
         let descriptors: [Int32] = purpose == .check ? [] : Inheritance.atStart.descriptors
         let unrelatedChildren: [pid_t] = Children.adopted()
         var channel: Int32 = -1

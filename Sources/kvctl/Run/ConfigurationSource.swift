@@ -6,6 +6,7 @@ import MartletClientCommand
 import MartletFileAccess
 import MartletRollingCore
 import MartletSettings
+import Synchronization
 
 /// The values of all prefixes at one revision.
 struct ConfigurationState: Sendable {
@@ -23,7 +24,7 @@ struct ConfigurationState: Sendable {
 /// Where `kvctl run` gets its values: the cluster or the cache file.
 ///
 /// Other clients may change several prefixes in one transaction, whose parts reach separate watches
-/// at different times. With several prefixes or a barrier, an event therefore only triggers a read of
+/// at different times. With several prefixes, an event therefore only triggers a read of
 /// all prefixes at one revision, so no state holds half of a transaction. A failed read is
 /// repeated, because no further event may come. The cache file names its prefixes and is ignored if
 /// they differ, so a command does not start with values that were saved for other prefixes.
@@ -42,23 +43,39 @@ struct ConfigurationSource: Sendable {
     /// One for each prefix, with `--as`.
     let subscriptions: [Subscription]
     let cache: ConfigurationCache?
-    /// A key whose change makes the source read the values again. With one, each state also says when
-    /// its values were written, which an application's instances and jobs need.
-    var barrier: [UInt8]?
+    /// Has the statuses of `subscriptions`.
+    let publisher: StatusPublisher?
+    /// If so, each state also says when its values were written, and which are staged.
+    private let isForApplication: Bool
     private let triggers:
         (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
             AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
 
-    init(_ client: KVClient, prefixes: [[UInt8]], subscriber: String?, cachePath: String?)
-        throws(CommandFailure)
-    {
+    /// - Parameter applicationTTL: with `--app`, that of the instance's lease.
+    init(
+        _ client: KVClient, prefixes: [[UInt8]], subscriber: String?, cachePath: String?,
+        applicationTTL: Int64?
+    ) throws(CommandFailure) {
         self.client = client
         self.prefixes = prefixes
-        subscriptions = try prefixes.map { (prefix) throws(CommandFailure) -> Subscription? in
-            guard let subscriber else { return nil }
-            return try Subscription(
-                subscriber, client, to: .prefix(prefix), named: String(rawBytes: prefix))
-        }.compactMap(\.self)
+        isForApplication = applicationTTL != nil
+        if let subscriber {
+            let ttl: Int64? = applicationTTL.flatMap {
+                $0 <= StatusPublisher.maxTTLSeconds ? $0 : nil
+            }
+            let publisher = StatusPublisher(
+                client, of: try SubscriberOption.identity(subscriber),
+                ttlSeconds: ttl ?? SubscriberStatusReporter.ttlSeconds)
+            let names: [String] = prefixes.map { String(rawBytes: $0) }
+            self.publisher = publisher
+            subscriptions = prefixes.indices.map {
+                Subscription(
+                    subscriber, client, publisher, to: .prefix(prefixes[$0]), named: names[$0],
+                    before: Array(names[($0 + 1)...]))
+            }
+        } else {
+            (publisher, subscriptions) = (nil, [])
+        }
         cache = cachePath.map(ConfigurationCache.init)
         if let cachePath, let records = cache?.read(), records.first?.key != "",
             (try? FileIO.read(cachePath))?.isEmpty == false
@@ -75,7 +92,7 @@ struct ConfigurationSource: Sendable {
 
     /// Passes on the current state and then each new one, until the task is cancelled. Call it once.
     func follow(_ take: @escaping @Sendable (Update) -> Void) async {
-        guard prefixes.count == 1, barrier == nil else { return await followSeveral(take) }
+        guard prefixes.count == 1, !isForApplication else { return await followSeveral(take) }
         var values = PrefixValues(prefix: prefixes[0])
         for await update in updates(ofPrefix: 0) {
             switch update {
@@ -96,32 +113,42 @@ struct ConfigurationSource: Sendable {
     /// Separate watches deliver the parts of one transaction at different times. They therefore
     /// only trigger a read of all prefixes at one revision.
     private func followSeveral(_ take: @escaping @Sendable (Update) -> Void) async {
+        // After a restore, a key can have an older revision than at the last read.
+        let mayBeRestored: Atomic<Bool> = Atomic(false)
         await withDiscardingTaskGroup { group in
             // A subscriber hears nothing of a promotion, but the proven version must move past it.
-            let stable: [KeyRange] = subscriptions.isEmpty ? [] : prefixes.map { .prefix($0) }
-            for range in barrier.map({ [KeyRange.key($0)] + stable }) ?? [] {
+            for prefix in isForApplication && !subscriptions.isEmpty ? prefixes : [] {
                 group.addTask {
-                    for await _ in client.follow(range).retryingRejections() { reread() }
+                    let range = FollowedRange(
+                        client, WatchOptions(.prefix(prefix)), readsPairs: false)
+                    for await _ in range.retryingRejections() { reread() }
                 }
             }
             for index in prefixes.indices {
-                group.addTask {
+                group.addTask { @Sendable in
                     for await update in updates(ofPrefix: index) {
                         if case .interrupted(let error) = update {
+                            mayBeRestored.store(true, ordering: .sequentiallyConsistent)
                             take(.interrupted(error))
                         } else {
+                            if case .state = update {
+                                mayBeRestored.store(true, ordering: .sequentiallyConsistent)
+                            }
                             reread()
                         }
                     }
                 }
             }
             var backoff: Backoff = .afterRejection
+            var known: [[UInt8]: StableValues] = [:]
             for await _ in triggers.stream {
+                if mayBeRestored.exchange(false, ordering: .sequentiallyConsistent) { known = [:] }
                 do throws(KVClientError) {
-                    take(.state(try await read()))
+                    take(.state(try await read(at: 0, withStagedValues: true, &known)))
                     backoff = .afterRejection
                 } catch {
                     guard !Task.isCancelled else { return }
+                    known = [:]
                     // The revision may have been compacted between two prefixes.
                     let isCompacted: Bool = error.kind == .refused(.outOfRange)
                     if !isCompacted { take(.interrupted(error)) }
@@ -146,6 +173,15 @@ struct ConfigurationSource: Sendable {
     func read(at revision: Int64 = 0, withStagedValues: Bool = true) async throws(KVClientError)
         -> ConfigurationState
     {
+        var known: [[UInt8]: StableValues] = [:]
+        return try await read(at: revision, withStagedValues: withStagedValues, &known)
+    }
+
+    private func read(
+        at revision: Int64, withStagedValues: Bool, _ known: inout [[UInt8]: StableValues]
+    )
+        async throws(KVClientError) -> ConfigurationState
+    {
         var state = ConfigurationState(prefixes: [], revision: revision)
         for prefix in prefixes {
             var staged = StagedValues(revision: state.revision)
@@ -155,23 +191,22 @@ struct ConfigurationSource: Sendable {
                     in: .prefix(prefix), as: subscriber, revision: staged.revision
                 ) { _ in }
             }
-            var request = Etcd.RangeRequest.keys(.prefix(prefix))
-            request.revision = staged.revision
-            let response: Etcd.RangeResponse = try await client.range(request)
-            let isEmptyNow: Bool = revision == 0 && response.kvs.isEmpty
+            let (stable, readAt) = try await known[prefix, default: StableValues()].read(
+                prefix, at: staged.revision, client)
+            let isEmptyNow: Bool = revision == 0 && stable.isEmpty
             if isEmptyNow, let stagedAt = staged.pairs.map(\.modRevision).min(),
                 try await EmptiedRange.hadKeys(.prefix(prefix), at: stagedAt, client)
             {
                 throw EmptiedRange.interruption
             }
             var values = PrefixValues(prefix: prefix)
-            values.replace(with: response.kvs + staged.pairs)
+            values.replace(with: stable + staged.pairs)
             state.prefixes.append(values)
             state.staged[Data(prefix)] = Set(staged.pairs.map(\.modRevision))
-            state.modified = (response.kvs + staged.pairs).reduce(state.modified) {
+            state.modified = (stable + staged.pairs).reduce(state.modified) {
                 max($0, $1.modRevision)
             }
-            state.revision = staged.revision == 0 ? response.header.revision : staged.revision
+            state.revision = readAt
         }
         return state
     }

@@ -1,5 +1,7 @@
 import Glibc
 import KVClient
+import KVRollouts
+import MartletChanges
 import MartletClientCommand
 import MartletRollingCore
 import MartletServiceProcess
@@ -29,6 +31,7 @@ struct ProgramRunner {
     private static let quietStartup: Duration = .seconds(10)
 
     private let options: RunCommand
+    private let policy: ProgramPolicy
     private let client: KVClient
     private let source: ConfigurationSource
     private let supervisor: Supervisor
@@ -50,6 +53,10 @@ struct ProgramRunner {
         _ supervisor: Supervisor
     ) throws {
         self.options = options
+        var policy: ProgramPolicy = options.policy
+        let wording: FailureWording = try options.delivery.beginReports()
+        policy.explain = { wording.text($0, output: ErrorCapture.take()) }
+        self.policy = policy
         self.client = client
         self.source = source
         self.supervisor = supervisor
@@ -64,7 +71,8 @@ struct ProgramRunner {
         let name: String = source.subscriptions.first?.identity.name ?? "\(owner.host):\(owner.pid)"
         application = options.joinedApp.map {
             ApplicationSession(
-                client, $0, options.registration, name: name, prefixes: source.prefixes)
+                client, $0, options.registration, name: name, prefixes: source.prefixes,
+                sharing: source.publisher)
         }
         probes = options.rolling.probes.map { _ in ProbeStatus() }
         events = ProgramEvents(debounce: options.debounce?.duration)
@@ -126,7 +134,7 @@ struct ProgramRunner {
                 let cached: [State.Version] = startup.versions(after: "\(error)")
                 guard cached.isEmpty else {
                     return State(
-                        options.policy, versions: cached, newest: nil,
+                        policy, versions: cached, newest: nil,
                         rolling: try await join(isOnline: false))
                 }
                 if options.once { throw error }
@@ -161,7 +169,7 @@ struct ProgramRunner {
             throw readFailure
         }
         return State(
-            options.policy, versions: versions, newest: options.once ? nil : newest,
+            policy, versions: versions, newest: options.once ? nil : newest,
             rolling: try await join(isOnline: true))
     }
 
@@ -258,6 +266,7 @@ struct ProgramRunner {
         let send: @Sendable (State.Event) -> Void = { [events] in events.send(.other($0)) }
         switch effect {
         case .validate, .start, .reload:
+            ErrorCapture.take()
             var failure: ProgramExit?
             do {
                 try await deliver(effect)

@@ -241,10 +241,13 @@ struct RunCommand: AsyncParsableCommand {
     func run() async throws {
         DeliveryOptions.noteMistakenProfile(globals.connection.profile)
         let client: KVClient = try globals.makeClient()
-        var source = try ConfigurationSource(
+        if delivery.reportStderr, delivery.subscriber == nil, rolling.app == nil {
+            throw CommandFailure.usage("--report-stderr requires --as or --app")
+        }
+        let source = try ConfigurationSource(
             client, prefixes: prefixes.map { DirectoryPrefix($0.rawBytes).bytes },
-            subscriber: delivery.subscriber, cachePath: cache)
-        source.barrier = rolling.app?.barrier
+            subscriber: delivery.subscriber, cachePath: cache,
+            applicationTTL: rolling.app.map { _ in registration.ttl.seconds })
         if explain { return try await printExplanation(source) }
         if policy.registers, !rolling.hasCheck {
             Output.printError(
@@ -253,7 +256,7 @@ struct RunCommand: AsyncParsableCommand {
         // Servers use HUP to reload, and the JVM uses QUIT for a thread dump.
         try await Supervisor.supervise(
             reloadSignals: [SIGHUP, SIGQUIT], stopSignal: stopSignal?.number ?? SIGTERM
-        ) { [source] supervisor in
+        ) { supervisor in
             var runner = try ProgramRunner(self, client, source, supervisor)
             return try await runner.run()
         }

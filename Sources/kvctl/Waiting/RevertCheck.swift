@@ -1,9 +1,8 @@
 import KVClient
 import MartletChanges
-import MartletRollingCore
 
-/// Detects that the change that `rollout status --wait` waits for was reverted because nobody
-/// confirmed it. All instances then run the stored values, so the wait would otherwise report
+/// Detects that the change that a wait without a write is for was reverted because nobody
+/// confirmed it. All readers then run the stored values, so the wait would otherwise report
 /// success for values that are gone.
 struct RevertCheck {
     /// The start of the reason that the cluster records for a revert. It is part of the replicated
@@ -13,22 +12,22 @@ struct RevertCheck {
     private let client: KVClient
     private let ranges: [KeyRange]
 
-    init(_ state: Application, _ client: KVClient) {
+    init(_ ranges: [KeyRange], _ client: KVClient) {
         self.client = client
-        ranges = Set(state.statuses.flatMap { $0.prefixes ?? [] }).map { .prefix([UInt8]($0)) }
+        self.ranges = ranges
     }
 
-    /// Whether the last change before the barrier was reverted. False if the caller may not read it.
-    ///
-    /// - Parameter previous: the barrier of the previous wait, which has reported older reverts.
-    func isLatestChangeReverted(before barrier: Int64, since previous: Int64) async throws -> Bool {
+    /// Whether the last change up to a revision has been reverted since. False if the caller may not read
+    /// it.
+    func isChangeReverted(after start: Int64) async throws -> Bool {
+        guard !ranges.isEmpty else { return false }
         do {
             let outcomes = ConfirmationOutcomes(try await client.lastWills())
-            let reverts: [Etcd.ChangeRecord] = try await reverts(around: barrier, outcomes).filter {
-                $0.kv.modRevision > previous && $0.previousRevision < barrier
+            let reverts: [Etcd.ChangeRecord] = try await reverts(after: start, outcomes).filter {
+                $0.previousRevision <= start
             }
             guard let reverted = reverts.map(\.previousRevision).max() else { return false }
-            guard try await hasChange(after: reverted, before: barrier, outcomes) else {
+            guard try await hasChange(after: reverted, before: start + 1, outcomes) else {
                 return true
             }
             Output.note(
@@ -42,18 +41,15 @@ struct RevertCheck {
         }
     }
 
-    /// The reverts in each range, back to its last ordinary change before the barrier.
-    private func reverts(around barrier: Int64, _ outcomes: ConfirmationOutcomes)
+    private func reverts(after start: Int64, _ outcomes: ConfirmationOutcomes)
         async throws -> [Etcd.ChangeRecord]
     {
         var found: [Etcd.ChangeRecord] = []
         for range in ranges {
             var log = ChangeLog(client, ranges: [range], keysOnly: true)
-            while let records = try await log.nextRevision() {
+            while let records = try await log.nextRevision(), records[0].kv.modRevision > start {
                 if try await isRevert(records[0].kv, records[0].note, outcomes) {
                     found += records
-                } else if records[0].kv.modRevision < barrier {
-                    break
                 }
             }
         }

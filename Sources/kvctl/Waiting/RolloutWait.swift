@@ -1,149 +1,115 @@
 import FoundationEssentials
 import KVClient
-import KVRollouts
 import MartletChanges
 import MartletClientCommand
 import MartletRollingCore
 import MartletSettings
 
-/// A wait for the outcome of a rollout.
-///
-/// It polls the subscribers' statuses until one reports a failure, or all selected ones have
-/// applied the values. It needs at least one, because a rollout that reaches nobody tests nothing.
-/// A pending subscriber whose status disappears stays pending, because the values may have crashed
-/// it. If another operator ends the rollout, the stable values show whether it was promoted.
+/// Runs a `CanaryWait` against the cluster, and words its result.
 struct RolloutWait {
     private let rollouts: Rollouts
     private let loop: WaitLoop
     private let globals: GlobalOptions
+    private let feed: RecordFeed
+    private var wait: CanaryWait
     /// The last read.
-    private(set) var state: Rollouts.State
-    /// The rollout when it was last seen.
-    private(set) var entry: StoredRollout
-    private(set) var progress: RolloutProgress
-    /// The stalled rolling changes that keep pending subscribers from their turns.
+    private(set) var records: ReaderRecords
+    /// The stalled rolling changes that keep pending readers from their turns.
     private var stalled: [RollingChange] = []
-    /// For the processes that share a name. `progress` awaits the other subscribers.
-    private var departures: Departures = Departures()
     /// By the application's name.
     private var paces: [String: TurnPace] = [:]
+    private var hasAskedForTurns: Bool = false
 
     /// Fails if the prefix has no rollout.
-    init(_ rollouts: Rollouts, prefix: String, _ loop: WaitLoop, _ globals: GlobalOptions)
-        async throws
-    {
+    init(
+        _ rollouts: Rollouts, prefix: String, _ loop: WaitLoop, _ globals: GlobalOptions,
+        feed shared: RecordFeed? = nil
+    ) async throws {
+        let feed: RecordFeed = shared ?? RecordFeed(rollouts.client)
         self.rollouts = rollouts
         self.globals = globals
         self.loop = loop
-        (state, entry) = try await loop.retrying {
-            try await rollouts.find(prefix, isWaiting: loop.limit.duration > .zero, globals)
+        self.feed = feed
+        (records, wait) = try await loop.retrying {
+            let (state, entry) = try await rollouts.find(prefix, isWaiting: loop.isWaiting, globals)
+            {
+                guard loop.isWaiting else { return try await rollouts.state() }
+                for range in Rollouts.ranges { try await feed.follow(range) }
+                return Rollouts.State(feed.records)
+            }
+            let wait = try await CanaryWait(
+                for: entry, state.records, rollouts.store, isHarmless: rollouts.changesOnlyComments)
+            return (state.records, wait)
         }
-        progress = await Self.progress(of: entry, state, rollouts)
-        observeDepartures()
     }
 
-    private mutating func observeDepartures() {
-        let present: [String: Int] = Departures.processCounts(
-            state.reports.map { ($0.subscriber.name, $0.label) })
-        let shared: [String] = progress.pending.map(\.name).filter { present[$0, default: 0] > 1 }
-        departures.observe(present: present, pending: Set(shared))
-    }
-
-    private static func progress(
-        of entry: StoredRollout, _ state: Rollouts.State, _ rollouts: Rollouts
-    ) async -> RolloutProgress {
-        var progress = RolloutProgress(entry, state.reports)
-        if !progress.exposed.isEmpty, await rollouts.changesOnlyComments(entry) {
-            progress.exposed = []
-        }
-        return progress
-    }
+    var entry: StoredRollout { wait.entry }
+    var progress: RolloutProgress { wait.canaries }
 
     /// Waits, and reports the progress on stderr.
-    mutating func run() async throws -> RolloutOutcome {
+    mutating func run() async throws -> WaitOutcome {
         let loop: WaitLoop = loop
-        return try await loop.poll {
-            let appliedEarlier: Set<RolloutProgress.Reader> = progress.applied
-            var ending: RolloutOutcome? = try await refresh()
-            if ending == nil, progress.verdict == .proven {
-                try await findCrashes(among: appliedEarlier)
-                ending = try await refresh()
-            }
-            let outcome: RolloutOutcome? =
-                switch progress.verdict {
-                case .failed: .failed
-                case .pending, .untested: nil
-                case .proven: departures.isAwaitingReturn ? nil : .applied
-                }
+        defer { records = feed.records }
+        return try await loop.follow(feed) {
+            let outcome: WaitOutcome? = try await wait.step(read: feed.read)
             await observeTurns()
-            return (ending ?? outcome, summary)
+            return (outcome, summary)
         }
     }
 
-    private var summary: String {
-        let stalls: [String] = stalled.map { "\($0.name) is stalled (\($0.stallWithNames ?? ""))" }
-        let gone: [String] =
-            departures.isAwaitingReturn
-            ? ["gone: a process of \(Words.list(departures.names))"] : []
-        return ([progress.summary] + stalls + gone).joined(separator: "; ")
+    /// The verdict for a command that does not wait, once the canaries are known to be alive.
+    mutating func allows(_ isEnough: (RolloutProgress.Verdict) -> Bool) async throws -> Bool {
+        if isEnough(progress.verdict) { try await wait.confirm(records) }
+        return isEnough(progress.verdict)
     }
 
-    /// Follows the applications of the pending subscribers, if the caller may read them.
+    var summary: String {
+        let stalls: [String] = stalled.map {
+            "\($0.name) is stalled (\($0.state.stallWithNames ?? ""))"
+        }
+        return ([wait.progress] + stalls + [lossAdvice].compactMap(\.self)).joined(separator: "; ")
+    }
+
+    private var lossAdvice: String? {
+        guard let name = progress.lost.map(\.name).min() else { return nil }
+        return "if the staged values have not ended \(name), forget it ("
+            + globals.connection.suggestion(
+                "kvctl readers \(entry.rollout.prefix.quoted) --forget=\(name.shellQuoted)") + ")"
+    }
+
+    /// Follows the applications of the pending readers, if the caller may read them.
     private mutating func observeTurns() async {
         let pending: Set<String> = Set(progress.pending.map(\.name))
         stalled = []
         guard
-            state.reports.contains(where: {
-                $0.isInApplication && pending.contains($0.subscriber.name)
-            }),
-            let changes = try? await RollingChange.all(rollouts.client)
+            feed.records.statuses.contains(where: {
+                $0.status.isInApplication && pending.contains($0.status.subscriber.name)
+            })
         else { return }
-        for change in changes {
-            let awaited: [Application.Instance] = change.state.statuses.filter {
+        if !hasAskedForTurns {
+            hasAskedForTurns = true
+            let root: [UInt8] = ApplicationKeys.root
+            if (try? await feed.follow(.prefix(root))) == nil {
+                for range in (try? await rollouts.client.readableRanges(under: root)) ?? [] {
+                    try? await feed.follow(range)
+                }
+            }
+        }
+        for (name, state) in feed.records.applications.sorted(by: { $0.key < $1.key }) {
+            let awaited: [Application.Instance] = state.statuses.filter {
                 pending.contains($0.name)
             }
             guard !awaited.isEmpty else { continue }
-            paces[change.name, default: TurnPace()].observe(change.name, change.state, loop)
-            if change.stall != nil, awaited.contains(where: { $0.stall != nil }) {
-                stalled.append(change)
+            paces[name, default: TurnPace()].observe(name, state, loop)
+            if state.stallWithNames != nil, awaited.contains(where: { $0.stall != nil }) {
+                stalled.append(RollingChange(name: name, state: state))
             }
         }
-    }
-
-    /// Makes those of `readers` pending whose leases expire instead of being renewed. The status of a
-    /// crashed subscriber still reports a success.
-    mutating func findCrashes(among readers: Set<RolloutProgress.Reader>) async throws {
-        let leases = state.leases.filter { !readers.isDisjoint(with: $0.value) }
-        for lease in try await LeaseRenewals.expired(among: Set(leases.keys), rollouts.client) {
-            for reader in readers.intersection(leases[lease] ?? []) {
-                progress.recordCrash(of: reader)
-            }
-        }
-    }
-
-    /// Reads the rollout again. Returns its outcome if it has ended.
-    private mutating func refresh() async throws -> RolloutOutcome? {
-        state = try await rollouts.state()
-        // The salt distinguishes a later rollout of the same prefix.
-        let current: StoredRollout? = state.entries.first {
-            $0.rollout.prefix == entry.rollout.prefix && $0.rollout.salt == entry.rollout.salt
-        }
-        guard let current else {
-            guard !entry.rollout.isDraft else { return .aborted }
-            let differences: [Data] = try await rollouts.store.keysDifferingFromStable(entry.values)
-            return differences.isEmpty ? .promoted : .aborted
-        }
-        let earlier: RolloutProgress = progress
-        entry = current
-        progress = await Self.progress(of: current, state, rollouts)
-        progress.keepPending(of: earlier)
-        observeDepartures()
-        return nil
     }
 
     /// Throws the error of an outcome, unless it is a success.
-    func check(_ outcome: RolloutOutcome) throws(CommandFailure) {
-        let prefix: String = String(rawBytes: entry.rollout.prefix).shellQuoted
+    func check(_ outcome: WaitOutcome) throws(CommandFailure) {
+        let prefix: String = entry.rollout.prefix.quoted
         switch outcome {
         case .applied, .promoted: return
         case .failed: throw CommandFailure(entry.failureAdvice ?? "")

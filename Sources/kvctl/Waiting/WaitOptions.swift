@@ -1,15 +1,6 @@
 import ArgumentParser
 import MartletClientCommand
 
-/// How a wait for a canary rollout or a rolling change has ended. The raw values appear in JSON.
-enum RolloutOutcome: String {
-    case applied
-    case promoted
-    case failed
-    case aborted
-    case timedOut = "timed_out"
-}
-
 /// The flags of commands that can wait for a change to reach its readers.
 struct WaitOptions: ParsableArguments {
     private static let defaultTimeout = DurationArgument(.seconds(600))

@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVClient
+import KVRollouts
 import MartletChanges
 import MartletClientCommand
 
@@ -121,10 +122,15 @@ struct WatchCommand: AsyncParsableCommand {
 
     func run() async throws {
         try range.checkIsRangeMeant()
+        if delivery.reportStderr, delivery.subscriber == nil {
+            throw CommandFailure.usage("--report-stderr requires --as")
+        }
         if delivery.hasFiles { DeliveryOptions.noteMistakenProfile(globals.connection.profile) }
         let client = try globals.makeClient()
         let reader: Subscription? = try delivery.subscriber.map {
-            try Subscription($0, client, to: keys, named: range.key)
+            Subscription(
+                $0, client, StatusPublisher(client, of: try SubscriberOption.identity($0)),
+                to: keys, named: range.key)
         }
         // The hint must not delay the start of the watch.
         let hint = Task { if !delivery.hasFiles { await range.noteNoMatch(client) } }
@@ -136,7 +142,7 @@ struct WatchCommand: AsyncParsableCommand {
             let runner = WatchRunner(
                 feed: feed, delivery: delivery.hasFiles ? delivery : nil, emptyValues: emptyValues,
                 command: command, runsInitially: initial, debounce: debounce?.duration,
-                onFailure: onError,
+                onFailure: onError, wording: try delivery.beginReports(),
                 checkEmptyStart: { try await checkEmptyStart(client) })
             return try await Supervisor.supervise(runner.run)
         }

@@ -31,6 +31,7 @@ struct WatchRunner {
     let runsInitially: Bool
     let debounce: Duration?
     let onFailure: FailurePolicy
+    let wording: FailureWording
     /// Called if the watch starts without any keys. It throws if the range is a slip.
     let checkEmptyStart: @Sendable () async throws -> Void
 
@@ -126,16 +127,21 @@ struct WatchRunner {
             }
             let failure = "\(command[0]) failed with exit code \(status)"
             Output.printError("\(failure) at revision \(batch.revision)")
-            // Report only the first failure of a batch. The reporter may since have moved on to
-            // another rollout, which a second report would wrongly stop.
-            if !isRepeated {
-                await subscriber?.reportFailure(why.isEmpty ? failure : why, at: batch.revision)
-                await queue.putBack(batch)
+            // A failure that the first retry ends must fail no wait. A batch is reported only once: the
+            // reporter may since have moved on to another rollout, which a second report would stop.
+            let retries: Bool = onFailure == .retry && delivery != nil
+            let isReported: Bool =
+                isRepeated ? retry?.isReported == false : !retries || retry != nil
+            if isReported {
+                await subscriber?.reportFailure(
+                    wording.text(why.isEmpty ? failure : why, output: ErrorCapture.take()),
+                    at: batch.revision)
             }
-            switch onFailure {
-            case .stop: return status
-            case .retry:
-                if delivery != nil { retry = Retry(batch, after: isRepeated ? retry : nil) }
+            if !isRepeated { await queue.putBack(batch) }
+            if onFailure == .stop { return status }
+            if retries {
+                retry = Retry(
+                    batch, after: isRepeated ? retry : nil, isReported: isReported || isRepeated)
             }
         }
     }
@@ -144,6 +150,7 @@ struct WatchRunner {
     private func runCommand(for batch: ChangeBatch, _ queue: ChangeQueue, _ supervisor: Supervisor)
         async throws -> (Int32, String)
     {
+        ErrorCapture.take()
         let command = command
         let reason = subscriber == nil ? nil : try ReasonFile()
         let identity = subscriber?.text
@@ -174,9 +181,11 @@ extension WatchRunner {
 
         let batch: ChangeBatch
         let time: ContinuousClock.Instant
+        let isReported: Bool
         private let delay: Duration
 
-        init(_ batch: ChangeBatch, after previous: Retry?) {
+        init(_ batch: ChangeBatch, after previous: Retry?, isReported: Bool) {
+            self.isReported = isReported
             self.batch = batch
             delay = previous.map { min($0.delay * 2, Self.maxDelay) } ?? Self.firstDelay
             time = .now + delay

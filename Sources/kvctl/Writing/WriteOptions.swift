@@ -44,7 +44,7 @@ struct PlanOptions: ParsableArguments {
 /// The flags of every command that writes values.
 struct WriteOptions: ParsableArguments {
     static let discussion: String = """
-        With --wait, exits with 0 once all readers that kvctl rollout status lists for the keys \
+        With --wait, exits with 0 once all readers that kvctl readers lists for the keys \
         run the result. It exits with 1 if one rejects it, a canary rollout hides a key, or nothing \
         reads the keys; the change stays stored.
         """

@@ -42,15 +42,15 @@ struct WriteContext {
         preview: (ChangePlan, _ isAsking: Bool) async throws -> Void = { _, _ in },
         approve: () throws -> Void = {}, report: (ChangeResult) throws -> Report
     ) async throws {
-        var wait: WriteWait?
+        var wait: ReaderWait?
         var format: Report = { _ in [] }
         let result: ChangeResult
         do {
             result = try await session.carryOut(plan, settings, preview: preview) { guarded in
                 try approve()
                 guard options.waiting.wait else { return }
-                wait = try await WriteWait(
-                    for: try await guarded.awaitedValues(), of: options.apps,
+                wait = try await ReaderWait(
+                    for: .written(try await guarded.awaitedValues()), of: options.apps,
                     loop ?? options.waiting.begin(), client, globals)
             } report: { result in
                 defer { noteConfirmation(of: result) }
@@ -63,7 +63,9 @@ struct WriteContext {
             throw incomplete
         }
         guard var wait else { return }
-        if !plan.conditions.isEmpty { wait.values = try WrittenValues(result.operations) }
+        if !plan.conditions.isEmpty {
+            wait.wait.goal = .written(try WrittenValues(result.operations))
+        }
         try await wait.run(printer(for: result), result: format)
     }
 

@@ -68,7 +68,7 @@ struct LibraryServiceTests {
         }
         func failures() async throws -> [String] {
             try await store.root.range(.keys(.prefix("martlet/instances/"))).kvs
-                .compactMap(SubscriberStatus.init).filter { $0.range == "/app/" }
+                .compactMap { SubscriberStatus($0) }.filter { $0.range == "/app/" }
                 .map(\.failureReason).sorted()
         }
         try await copies[0].reportFailure("no")
@@ -152,7 +152,9 @@ struct LibraryServiceTests {
         func count(_ prefix: String) async throws -> Int64 {
             try await client.range(.keys(.prefix(prefix))).count
         }
-        try await eventually("the status") { try await count("martlet/instances/") == 1 }
+        try await eventually("the status and its trace") {
+            try await count("martlet/instances/") == 2
+        }
         try cluster.control("rollout", "start", key, "port: 81\n host: a", "--to", "region=eu")
         try await eventually("the report") { try await count("martlet/rollouts/refusals/") == 1 }
         #expect(try cluster.control("rollout", "status", key).output.contains("line 2"))

@@ -36,7 +36,7 @@ struct AcceptedValuesTests {
 
     private func status() async throws -> SubscriberStatus? {
         try await client.range(.keys(.prefix("martlet/instances/a//app/ (#"))).kvs
-            .max { $0.modRevision < $1.modRevision }.flatMap { SubscriberStatus($0) }
+            .sorted { $0.modRevision < $1.modRevision }.compactMap { SubscriberStatus($0) }.last
     }
 
     private func waitForFailure() async throws {

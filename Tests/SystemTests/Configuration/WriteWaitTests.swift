@@ -17,7 +17,7 @@ struct WriteWaitTests {
         "the status and every wait know all readers, and a turn drains an agent's instance",
         arguments: [
             "rejections", "jobs", "many_revisions", "commands", "shared_names", "lost_instances",
-            "drains",
+            "lost_readers", "values", "reasons", "retries", "drains",
         ])
     func readers(name: String) throws {
         try PythonScript.check("programs/readers.py", [name, PythonScript.programs])

@@ -96,15 +96,17 @@ actor InProcessStore: KeyStore {
         return history
     }
 
-    func history(of range: KeyRange) -> KeyHistory {
+    func history(of range: KeyRange, since first: Int64) -> KeyHistory {
         var history = KeyHistory()
-        history.events = pastEvents.filter { range.contains(Array($0.kv.key)) }
+        history.events = pastEvents.filter {
+            range.contains(Array($0.kv.key)) && $0.kv.modRevision >= first
+        }
         history.revision = store.revision
         return history
     }
 
     func events(at revision: Int64, in range: KeyRange) -> [Etcd.Event]? {
-        history(of: range).events.filter { $0.kv.modRevision == revision }
+        history(of: range, since: revision).events.filter { $0.kv.modRevision == revision }
     }
 
     // MARK: - Writes

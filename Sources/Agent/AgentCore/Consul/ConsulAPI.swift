@@ -1,4 +1,5 @@
 import KVClient
+import KVRollouts
 import KVDiscovery
 import Logging
 import MartletJSONCoding
@@ -28,7 +29,8 @@ final class ConsulAPI: Sendable {
 
     init(
         _ client: KVClient, _ settings: AgentSettings, _ access: ConsulAccess,
-        services: LocalServices, monitor: HealthMonitor, registrar: Registrar, log: Logger
+        services: LocalServices, monitor: HealthMonitor, registrar: Registrar,
+        publisher: StatusPublisher, log: Logger
     ) {
         let machine = settings.machine
         let node = CatalogNode(
@@ -42,7 +44,8 @@ final class ConsulAPI: Sendable {
             members: StoreMembers(client: client))
         external = ExternalCatalog(client: client, keys: settings.instances, catalog: catalog)
         stored = StoreRoutes(
-            client, settings, access, monitor: monitor, registrar: registrar, log: log)
+            client, settings, access, monitor: monitor, registrar: registrar, publisher: publisher,
+            log: log)
         self.access = access
         self.registrar = registrar
     }

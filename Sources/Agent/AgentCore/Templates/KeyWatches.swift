@@ -26,14 +26,14 @@ final class KeyWatches {
     var retryCount: Int = 0
 
     init(
-        _ client: KVClient, as subscriber: Subscriber, isJob: Bool, origins: SavedValues,
+        _ client: KVClient, _ reports: RolloutReports, origins: SavedValues,
         log: Logger
     ) {
         self.client = client
         self.origins = origins
         self.log = log
-        reports = RolloutReports(client, of: subscriber, isJob: isJob, log: log)
-        feed = RolloutFeed(client, for: subscriber) {
+        self.reports = reports
+        feed = RolloutFeed(client, for: reports.subscriber) {
             log.info("cannot read rollouts, so templates use the stable values: \($0)")
         }
     }

@@ -3,7 +3,7 @@ import KVRollouts
 import Logging
 
 /// Reports to the cluster whether templates applied or rejected the values of each watched prefix.
-/// All statuses share one lease. It runs on its owner's actor.
+/// It runs on its owner's actor.
 final class RolloutReports {
     typealias Prefix = [UInt8]
 
@@ -20,8 +20,11 @@ final class RolloutReports {
         var values: RolloutFeedback = RolloutFeedback()
     }
 
+    /// With more dependencies, a failure counts for the whole prefix, so that the status stays small.
+    private static let maxBlockedKeys: Int = 64
+
     private let client: KVClient
-    private let subscriber: Subscriber
+    private let wording: FailureWording
     private let isJob: Bool
     private let publisher: StatusPublisher
     private let log: Logger
@@ -36,18 +39,22 @@ final class RolloutReports {
     /// Many agents never get the permission to report, but it may also come back.
     private var denials: [Prefix: (backoff: Backoff, nextAttempt: ContinuousClock.Instant)] = [:]
 
-    init(_ client: KVClient, of subscriber: Subscriber, isJob: Bool, log: Logger) {
+    init(_ client: KVClient, _ publisher: StatusPublisher, _ settings: AgentSettings, log: Logger) {
         self.client = client
-        self.subscriber = subscriber
-        self.isJob = isJob
+        self.publisher = publisher
         self.log = log
-        publisher = StatusPublisher(client, of: subscriber)
+        isJob = settings.isOneShot
+        wording =
+            settings.failureWording
+            ?? FailureWording(host: settings.machine.node, includesOutput: false)
     }
+
+    var subscriber: Subscriber { publisher.subscriber }
 
     func begin(_ prefix: Prefix) -> SubscriberStatusReporter {
         let reporter = SubscriberStatusReporter(
-            client, of: subscriber, range: String(decoding: prefix, as: UTF8.self),
-            reader: "templates", publisher: publisher)
+            client, range: String(decoding: prefix, as: UTF8.self),
+            reader: "templates", publisher)
         reporter.describeProgram { [isJob] in $0.isJob = isJob }
         accounts[prefix] = Account(reporter: reporter)
         return reporter
@@ -93,12 +100,34 @@ final class RolloutReports {
             else { continue }
             pending.remove(prefix)
             guard account.values.revision > 0 else { continue }
+            let blocked: BlockedKeys? = Self.keys(
+                readBy: own.filter { $1 != .upToDate }.keys.compactMap { all[$0] })
             account.reporter.describeProgram {
+                $0.blocked = blocked
                 $0.isReady = own.values.allSatisfy { $0 == .upToDate }
                 $0.comparison = comparison
             }
             await report(own, of: prefix, account)
         }
+    }
+
+    private static func keys(readBy readers: [Reader]) -> BlockedKeys? {
+        var blocked = BlockedKeys()
+        for dependency in Set(readers.flatMap(\.dependencies)) {
+            if case .key(let key) = dependency { blocked.keys.append(key) }
+            if case .prefix(let prefix) = dependency { blocked.prefixes.append(prefix) }
+        }
+        guard blocked.keys.count + blocked.prefixes.count <= maxBlockedKeys else { return nil }
+        blocked.keys.sort { $0.lexicographicallyPrecedes($1) }
+        blocked.prefixes.sort { $0.lexicographicallyPrecedes($1) }
+        return blocked
+    }
+
+    /// A file's failure as the store gets it.
+    private func worded(_ failure: String) -> String {
+        guard !failure.isEmpty else { return "" }
+        let parts: [Substring] = failure.split(separator: FailureWording.outputMark, maxSplits: 1)
+        return wording.text(String(parts[0]), output: parts.dropFirst().joined())
     }
 
     /// The states of the files whose templates read from each watched prefix.
@@ -127,10 +156,10 @@ final class RolloutReports {
             case .applied(let revision):
                 try await account.reporter.reportApplied(revision: revision)
             case .failed(let reason, let revision):
-                try await account.reporter.reportFailure(reason, at: revision)
+                try await account.reporter.reportFailure(worded(reason), at: revision)
             case nil:
                 await account.reporter.reportObstacle(
-                    RolloutFeedback.obstacle(in: files), at: account.values.revision)
+                    worded(RolloutFeedback.obstacle(in: files)), at: account.values.revision)
             }
             accounts[prefix]?.values.settle(files, account.values.updateCount)
             denials[prefix] = nil

@@ -45,7 +45,7 @@ package actor TemplateEngine {
         var recovering: KnownInstances?
     }
 
-    init(_ client: KVClient, _ settings: AgentSettings, log: Logger) {
+    init(_ client: KVClient, _ settings: AgentSettings, _ publisher: StatusPublisher, log: Logger) {
         func saved(_ name: String) -> SavedValues {
             SavedValues(
                 path: "\(settings.stateDirectory)/\(name)", isReadOnly: settings.isBesideAgent,
@@ -54,8 +54,8 @@ package actor TemplateEngine {
         self.settings = settings
         self.log = log
         keys = KeyWatches(
-            client, as: Subscriber(name: settings.machine.node, labels: settings.labels),
-            isJob: settings.isOneShot, origins: saved("key-origins"), log: log)
+            client, RolloutReports(client, publisher, settings, log: log),
+            origins: saved("key-origins"), log: log)
         validTexts = saved("valid-templates")
         guardedFiles = GuardedInstanceFiles(
             directory: settings.stateDirectory, isReadOnly: settings.isBesideAgent, log: log)

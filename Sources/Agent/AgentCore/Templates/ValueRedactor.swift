@@ -1,3 +1,4 @@
+import KVRollouts
 import MartletGoTemplate
 
 /// Removes the values that a template read from text that the agent does not control, such as the
@@ -15,9 +16,10 @@ struct ValueRedactor: Sendable {
     mutating func add(_ other: ValueRedactor) { values.formUnion(other.values) }
 
     func describe(_ outcome: Command.Outcome) -> String {
-        var outcome = outcome
-        outcome.output = redact(outcome.output)
-        return outcome.description
+        let cause: String = Command.Outcome(termination: outcome.termination, output: "")
+            .description
+        return outcome.output.isEmpty
+            ? cause : cause + FailureWording.outputMark + redact(outcome.output)
     }
 
     /// Replaces whole values, and single words of them: a template may use one field of a document.

@@ -8,6 +8,8 @@ package enum KeyScope {
     /// The keys in these ranges that pass the test.
     case ranges([KeyRange], where: (Data) -> Bool = { _ in true })
 
+    private static let maxSingleKeys: Int = 8
+
     init(_ ranges: [KeyRange]) {
         let keys: Set<Data> = Set(ranges.filter(\.end.isEmpty).map { Data($0.start) })
         let wider: [KeyRange] = ranges.filter { !$0.end.isEmpty }
@@ -25,11 +27,12 @@ package enum KeyScope {
         switch self {
         case .ranges(let ranges, _): return ranges.compactMap(range.intersection)
         case .keys(let keys):
-            let own: [[UInt8]] = keys.map { [UInt8]($0) }.filter(range.contains)
-            guard let first = own.min(by: { $0.precedes($1) }),
-                let last = own.max(by: { $0.precedes($1) })
-            else { return [] }
-            return [first == last ? .key(first) : .range(first, last + [0])]
+            let own: [[UInt8]] = keys.map { [UInt8]($0) }.filter(range.contains).sorted {
+                $0.precedes($1)
+            }
+            // A user may have the permissions for only these keys.
+            guard own.count > Self.maxSingleKeys else { return own.map(KeyRange.key) }
+            return [.range(own[0], own[own.count - 1] + [0])]
         }
     }
 

@@ -35,6 +35,8 @@ package struct RolloutProgress: Equatable {
     package private(set) var pending: Set<Reader> = []
     /// The pending readers that are starting, or have applied the values and do not serve at present.
     private var unready: Set<Reader> = []
+    /// The pending readers that have vanished during the rollout.
+    package private(set) var lost: Set<Reader> = []
     /// The staged keys that make a difference to no selected subscriber.
     package private(set) var untestedKeys: [Data] = []
     /// If that is all of them, the other subscribers to which they would.
@@ -81,6 +83,7 @@ package struct RolloutProgress: Equatable {
     package mutating func keepPending(of earlier: RolloutProgress) {
         firstCount = earlier.firstCount
         var gone: Set<Reader> = earlier.pending.subtracting(applied).subtracting(pending)
+            .subtracting(earlier.lost)
         if applied.count >= firstCount { gone.subtract(earlier.unready) }
         pending.formUnion(gone)
         unready.formUnion(gone.intersection(earlier.unready))
@@ -90,6 +93,12 @@ package struct RolloutProgress: Equatable {
         applied.remove(reader)
         pending.insert(reader)
         unready.insert(reader)
+    }
+
+    /// They are pending until they return, or an operator forgets them.
+    mutating func recordLoss(of readers: Set<Reader>) {
+        lost = readers
+        pending.formUnion(readers)
     }
 
     package var verdict: Verdict {
@@ -104,7 +113,9 @@ package struct RolloutProgress: Equatable {
 
     package var summary: String {
         guard selectedCount > 0 else { return "no running subscriber receives the staged values" }
-        let names: [String] = pending.map { $0.name + (unready.contains($0) ? " (not ready)" : "") }
+        let names: [String] = pending.map {
+            $0.name + (lost.contains($0) ? " (lost)" : unready.contains($0) ? " (not ready)" : "")
+        }
         let parts: [String?] = [
             "\(appliedCount) of \(Words.count(selectedCount, "selected subscriber")) applied the "
                 + "staged values",

@@ -20,6 +20,38 @@ package struct StoredRollout: Sendable {
     package var failures: [(instance: String, reason: String)] = []
     /// The store's revision when this was read.
     package var readAt: Int64 = 0
+    var startedAt: Int64 = 0
+
+    /// Decodes the keys under `ReservedKeys.rollouts`, as of a revision.
+    static func all(in pairs: [Etcd.KeyValue], at revision: Int64) -> [StoredRollout] {
+        var all: [StoredRollout] = []
+        for pair in pairs {
+            guard case .record(let prefix)? = Rollout.Place(pair.key) else { continue }
+            // Treat an unreadable record as a draft: no subscriber gets its values, and it must be
+            // aborted.
+            let rollout =
+                Rollout(prefix: prefix, stored: [UInt8](pair.value)) ?? .unreadable(prefix)
+            all.append(
+                StoredRollout(
+                    rollout: rollout, revision: pair.modRevision, readAt: revision,
+                    startedAt: pair.createRevision))
+        }
+        for pair in pairs {
+            switch Rollout.Place(pair.key) {
+            case .value(let key):
+                if let place = all.firstIndex(where: { key.starts(with: $0.rollout.prefix) }) {
+                    all[place].values.append(pair)
+                }
+            case .refusal(_, let instance):
+                guard let failure = RolloutFailure(stored: [UInt8](pair.value)),
+                    let place = all.firstIndex(where: { $0.revision == failure.rollout })
+                else { continue }
+                all[place].failures.append((instance, failure.reason))
+            case .record, nil: break
+            }
+        }
+        return all
+    }
 
     /// The key that a staged value is for.
     package static func stableKey(_ pair: Etcd.KeyValue) -> Data {
@@ -75,32 +107,8 @@ package struct StoredRollout: Sendable {
 
 extension KeyStore {
     package func rollouts() async throws(KVClientError) -> [StoredRollout] {
-        var all: [StoredRollout] = []
         let (pairs, revision) = try await state(of: .prefix(ReservedKeys.rollouts))
-        for pair in pairs {
-            guard case .record(let prefix)? = Rollout.Place(pair.key) else { continue }
-            // Treat an unreadable record as a draft: no subscriber gets its values, and it must be
-            // aborted.
-            let rollout =
-                Rollout(prefix: prefix, stored: [UInt8](pair.value)) ?? .unreadable(prefix)
-            all.append(
-                StoredRollout(rollout: rollout, revision: pair.modRevision, readAt: revision))
-        }
-        for pair in pairs {
-            switch Rollout.Place(pair.key) {
-            case .value(let key):
-                if let place = all.firstIndex(where: { key.starts(with: $0.rollout.prefix) }) {
-                    all[place].values.append(pair)
-                }
-            case .refusal(_, let instance):
-                guard let failure = RolloutFailure(stored: [UInt8](pair.value)),
-                    let place = all.firstIndex(where: { $0.revision == failure.rollout })
-                else { continue }
-                all[place].failures.append((instance, failure.reason))
-            case .record, nil: break
-            }
-        }
-        return all
+        return StoredRollout.all(in: pairs, at: revision)
     }
 
     /// - Parameter revision: identifies the caller's own rollout, which is ignored.

@@ -304,6 +304,7 @@ pid_t martlet_start_guarded(char *const command[], char *const environment[],
         guard.channel = ends[1];
         guard.descriptors = descriptors;
         close(ends[0]);
+        dup2(options.error_descriptor, STDERR_FILENO);
         each_number("/proc/self/fd", close_unless_inherited);
         int signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
         guard.command =

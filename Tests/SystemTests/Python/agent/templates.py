@@ -135,9 +135,11 @@ def many_directories(martlet: Martlet) -> None:
     def read(names: list[int]) -> None:
         template(martlet, contents="".join(f'{{{{key "service/s{name}/weight"}}}}' for name in names))
         assert wait_for(lambda: set(reports()) == {f"service/s{name}/ (templates)" for name in names}), reports()
+        assert wait_for(lambda: len(store.read("martlet/instances/a/")) == 2 * len(names))
 
     def reports() -> dict[str, dict]:
-        return {name: json.loads(text) for name, text in store.read("martlet/instances/a/").items()}
+        return {name: json.loads(text) for name, text in store.read("martlet/instances/a/").items()
+                if not name.endswith("#trace)")}
 
     def watch_count() -> int:
         lines = Api(martlet.members["store"].port).get("/metrics").body.decode().splitlines()

@@ -135,7 +135,8 @@ def election(store):
     start(store, [], ["web", "/app/"])
     store.kvctl("rollout", "start", KEY, "workers: 8", "--to=100%")
     assert wait(store, KEY) == 0
-    [pair] = json.loads(store.kvctl("get", "--prefix", "martlet/instances/", "-w", "json").stdout)["kvs"]
+    # The status precedes its trace.
+    pair = json.loads(store.kvctl("get", "--prefix", "martlet/instances/", "-w", "json").stdout)["kvs"][0]
 
     def seconds_left():
         return json.loads(store.kvctl("lease", "timetolive", f"{pair['lease']:x}", "-w", "json").stdout)["ttl"]

@@ -1,4 +1,4 @@
-"""Which reader runs which value, according to `rollout status` and to every `--wait`.
+"""Which reader runs which value, according to `kvctl readers` and to every `--wait`.
 
 Usage: readers.py SCENARIO PROGRAMS
 """
@@ -9,7 +9,9 @@ import os
 import re
 import shlex
 import signal
+import socket
 import subprocess
+import urllib.request
 from pathlib import Path
 
 from agent.starts import define
@@ -23,7 +25,7 @@ DRAIN = "/services/.override:web:drain:"
 
 
 def view(martlet: Martlet, prefix: str = "/shop/") -> dict[str, list[str]]:
-    readers = json.loads(martlet.kvctl("rollout", "status", prefix, "-w", "json").stdout)["readers"]
+    readers = json.loads(martlet.kvctl("readers", prefix, "-w", "json").stdout)["readers"]
     return {each["name"]: [each["state"], *(base64.b64decode(key).decode() for key in each["lacks"])]
             for each in readers}
 
@@ -43,10 +45,16 @@ def rejections(martlet: Martlet) -> None:
     start(martlet, "web")
     start_agent(martlet)
     # The second is a repeated job, and the others are later changes.
-    for change in "v bad", "v bad", "v bad2", "w 2":
-        assert "have failed on proxy" in kvctl(martlet, f"put /shop/{change} {WAIT}", 1)
-    kvctl(martlet, f"put /shop/w 2 {WAIT} --app web")
-    assert view(martlet) == {"web": ["up_to_date"], "proxy": ["rejected", "/shop/v", "/shop/w"]}
+    for change in "v bad", "v bad", "v bad2":
+        failure = kvctl(martlet, f"put /shop/{change} {WAIT}", 1)
+        assert "have failed on proxy" in failure and "output:" not in failure, failure
+        assert f"see the log of process {martlet.processes['proxy'].pid} on {socket.gethostname()}" in failure
+    kvctl(martlet, f"put /shop/v bad2 {WAIT} --app web")
+    # Another template has the one key, and none has the other.
+    for key in "w", "unused":
+        kvctl(martlet, f"put /shop/{key} 2 {WAIT}")
+    assert Path("w").read_text() == "2"
+    assert view(martlet) == {"web": ["up_to_date"], "proxy": ["rejected", "/shop/v"]}
 
     # An earlier rejection does not fail the fix.
     martlet.processes["proxy"].send_signal(signal.SIGSTOP)
@@ -77,6 +85,10 @@ def jobs(martlet: Martlet) -> None:
     Path("v").unlink()
     subprocess.run(martlet.agent_command("job", "--once"), capture_output=True, check=True, timeout=HANG_SECONDS)
     assert Path("v").read_text() == "1" and "failed on job" in kvctl(martlet, "rollout status") and not view(martlet)
+
+    kvctl(martlet, "rollout widen /shop/v --to 100%")
+    kvctl(martlet, "run /shop/ --as cron --once --check 'test $V = 1' -- true", 1)
+    assert "failed on cron" in kvctl(martlet, "rollout status")
 
 
 def many_revisions(martlet: Martlet) -> None:
@@ -192,7 +204,7 @@ def lost_instances(martlet: Martlet) -> None:
     lose("c", signal.SIGSTOP)
     assert lost() == ["c"]
     notice = kvctl(martlet, f"put /shop/v 2 {WAIT}")
-    forget = re.search(r"c of web is lost: .* run: kvctl (lease revoke \w+)", notice)[1]
+    forget = re.search(r"c of web is lost, .* run: kvctl (readers .* --forget=c)", notice)[1]
     assert forget in kvctl(martlet, "rollout status --app web")
     assert forget in martlet.kvctl("doctor", check=False).stdout
     # Even a forgotten instance returns, and can be lost again.
@@ -212,6 +224,110 @@ def lost_instances(martlet: Martlet) -> None:
     start(martlet, "e", app="web")
     lose("a", signal.SIGKILL)
     assert wait_for(lambda: lost() == ["b"])
+
+
+def lost_readers(martlet: Martlet) -> None:
+    store = Gateway(martlet.members["store"])
+
+    def lose(name: str) -> None:
+        martlet.processes[name].send_signal(signal.SIGSTOP)
+        pairs = json.loads(kvctl(martlet, f"get --prefix martlet/instances/{name}/ -w json"))["kvs"]
+        [lease] = {each["lease"] for each in pairs if base64.b64decode(each["value"]).startswith(b"{")}
+        kvctl(martlet, f"lease revoke {lease:x}")
+
+    def traces() -> int:
+        return kvctl(martlet, "get --prefix martlet/instances/ --keys-only").count("#trace")
+
+    def gauge() -> str:
+        with urllib.request.urlopen(f"{martlet.endpoint}/metrics", timeout=HANG_SECONDS) as response:
+            return re.search(r"^martlet_lost_readers (\d+)", response.read().decode(), re.MULTILINE)[1]
+
+    for line in "put /shop/v 1", "put /shop/w 1", "put /all/v 0", "rules set /shop/w --exact secret":
+        kvctl(martlet, line)
+    # The agent reads its prefix with and without the leading slash.
+    start_agent(martlet)
+    background(martlet, "files", "watch /shop/ --prefix --as files --env env")
+    background(martlet, "web", "run /all/ /shop/ --app web --as web --ttl 30s --min-uptime 0 -- sleep 1200")
+    assert wait_for(lambda: list(view(martlet).values()) == [["up_to_date"]] * 3 and traces() == 5)
+    # Each process has two leases, and the agent has a third for its services.
+    assert len(store.call("lease/leases")["leases"]) <= 7 and gauge() == "0"
+
+    for name in "files", "proxy":
+        lose(name)
+    assert "files, proxy are lost" in kvctl(martlet, f"put /shop/v 2 {WAIT}") and gauge() == "2"
+    failure = kvctl(martlet, f"put /shop/w 2 {WAIT}", 1)
+    assert "run: kvctl readers /shop/ --forget=files --forget=proxy" in failure, failure
+    kvctl(martlet, "readers --forget web", 1)
+    kvctl(martlet, "readers /all/ --forget-all")
+    kvctl(martlet, f"readers /shop/w {WAIT}", 1)
+    kvctl(martlet, "readers --forget-all")
+    kvctl(martlet, f"readers /shop/w {WAIT}")
+
+    # They return with new traces, and an orderly exit leaves none.
+    for name in "files", "proxy":
+        martlet.processes[name].send_signal(signal.SIGCONT)
+    assert wait_for(lambda: traces() == 5)
+    for name in "files", "proxy", "web":
+        scale_to_zero(martlet, name)
+    assert traces() == 0 and gauge() == "0"
+
+
+def values(martlet: Martlet) -> None:
+    def shown(key: str) -> dict[str, list[str]]:
+        readers = json.loads(martlet.kvctl("readers", key, "-w", "json").stdout)["readers"]
+        return {each["name"]: [base64.b64decode(each[field]).decode() for field in ("value", "overridden_by")
+                               if field in each] for each in readers}
+
+    for line in "put /all/v 0", "put /shop/v 1", "put /all/password hunter2", "rules set /all/password --exact secret":
+        kvctl(martlet, line)
+    background(martlet, "web", "run /all/ /shop/ --app web --min-uptime 0 -- sleep 1200")
+    background(martlet, "mail", "run /shop/ /all/ --as mail --min-uptime 0 --check 'test $V != 3' -- sleep 1200")
+    web = f"{socket.gethostname()}:{martlet.processes['web'].pid}"
+    assert wait_for(lambda: list(view(martlet).values()) == [["up_to_date"]] * 2)
+    assert shown("/shop/v") == {web: ["1"], "mail": ["1", "/all/v"]}
+    kvctl(martlet, f"put /all/v 3 {WAIT}", 1)
+    kvctl(martlet, f"readers --app web {WAIT}")
+    assert shown("/all/v") == {web: ["3", "/shop/v"], "mail": ["0"]}
+    assert shown("/all/password") == {web: [], "mail": []} and "VALUE" not in kvctl(martlet, "readers /all")
+    assert "(secret)" in kvctl(martlet, "readers /all/password")
+
+
+def reasons(martlet: Martlet) -> None:
+    """Only the flag puts a program's stderr into the store. Its log has that text in any case."""
+    program = "sh -c 'test $V = 1 -o -e fixed || { echo \"no such port: $V\" >&2; exit 3; }; exec sleep 1200'"
+    command = "sh -c '. ./env; test $V = 1 || { echo \"no such port: $V\" >&2; exit 3; }'"
+    for name, line in {"app": f"run /app/ --app app --min-uptime 1s --report-stderr -- {program}",
+                       "quiet": f"run /quiet/ --as quiet --min-uptime 1s -- {program}",
+                       "files": f"watch /files/ --prefix --as files --env env --report-stderr -- {command}"}.items():
+        kvctl(martlet, f"put /{name}/v 1")
+        background(martlet, name, line)
+    kvctl(martlet, "put /node/v 1")
+    define(martlet, "node/templates/v.json", {"template": {
+        "contents": '{{key "/node/v"}}', "destination": str(Path("v").resolve()),
+        "check": "grep -q 1 {{.src}} || { echo no such port: 2; exit 3; }"}})
+    martlet.start_agent("node", "--report-stderr")
+    assert wait_for(lambda: list(view(martlet, "/").values()) == [["up_to_date"]] * 4)
+    for name in "app", "quiet", "files", "node":
+        failure = kvctl(martlet, f"put /{name}/v 2 {WAIT}", 1)
+        assert f"see the log of process {martlet.processes[name].pid} on" in failure, failure
+        assert ("; output: no such port: 2" in failure) == (name != "quiet"), failure
+        assert "no such port: 2" in martlet.log(name)
+    kvctl(martlet, f"rollout retry --app app {WAIT}", 1)
+    Path("fixed").touch()
+    kvctl(martlet, f"rollout retry --app app {WAIT}")
+
+
+def retries(martlet: Martlet) -> None:
+    """A command that succeeds at its first retry fails no wait, and an abort waits for the stable values."""
+    kvctl(martlet, "put /shop/v 1")
+    background(martlet, "files", "watch /shop/ --prefix --as files --env env -- sh -c '! rm busy && cp env loaded'")
+    assert wait_for(lambda: view(martlet) == {"files": ["up_to_date"]})
+    Path("busy").touch()
+    kvctl(martlet, f"put /shop/v 2 {WAIT}")
+    assert Path("loaded").read_text() == "V=2\n"
+    kvctl(martlet, f"rollout start /shop/v 3 --to 100% {WAIT}")
+    kvctl(martlet, f"rollout abort /shop/v {WAIT}")
+    assert Path("loaded").read_text() == "V=2\n"
 
 
 def drains(martlet: Martlet) -> None:
@@ -288,4 +404,5 @@ def drains(martlet: Martlet) -> None:
 
 
 if __name__ == "__main__":
-    run_scenario(rejections, jobs, many_revisions, commands, shared_names, lost_instances, drains)
+    run_scenario(rejections, jobs, many_revisions, commands, shared_names, lost_instances, lost_readers, values,
+                 reasons, retries, drains)

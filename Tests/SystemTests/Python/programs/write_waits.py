@@ -99,7 +99,7 @@ def first_starts(martlet: Martlet) -> None:
 
 
 def applications(martlet: Martlet) -> None:
-    assert "no running application or subscriber reads /shop/v" in kvctl(martlet, f"put /shop/v 1 {WAIT}", 1)
+    assert "no running reader reads /shop/v" in kvctl(martlet, f"put /shop/v 1 {WAIT}", 1)
     for key in "/shop/secrets/v", "/other/v", "/shop/mail/v":
         kvctl(martlet, f"put {key} 1")
     for name, prefix in ("web", "/shop/"), ("worker", "/shop/"), ("vault", "/shop/secrets/"), ("other", "/other/"):
@@ -236,11 +236,9 @@ def permissions(martlet: Martlet) -> None:
     kvctl(martlet, f"{ROOT} role grant-permission d write /shop/ --prefix")
     for flags, missing, grant in (
             (" --app web", 'read permission on prefix "martlet/apps/web/"', "read martlet/apps/web/ --prefix"),
-            (" --app web", 'write permission on key "martlet/apps/web/probe"', "write martlet/apps/web/probe"),
             (" --app web", 'read permission on prefix "martlet/rollouts/"', "read martlet/rollouts/ --prefix"),
             (" --app web", 'read permission on key "/shop/v"', "read /shop/v"),
             ("", 'read permission on prefix "martlet/apps/"', "read martlet/apps/ --prefix"),
-            ("", 'write permission on key "martlet/apps/worker/probe"', "write martlet/apps/worker/probe"),
             ("", 'read permission on prefix "martlet/instances/"', "read martlet/instances/ --prefix")):
         assert missing in kvctl(martlet, put + flags, 1)
         assert martlet.kvctl(ROOT, "get", "/shop/v", "--raw").stdout == "1"

@@ -168,7 +168,8 @@ def blames_an_agent_only_for_failed_keys(page: Page) -> None:
     old, new = (int(call("kv/txn", writes(**{"/agent/good": value, "/agent/bad": value}))["header"]["revision"])
                 for value in ("old", "new"))
     put("martlet/instances/node//agent/ (templates)", json.dumps({
-        "revision": old, "tried": new, "reader": "templates", "refusal": "no number", "working": [b64("/agent/good")]}))
+        "revision": old, "tried": new, "reader": "templates", "refusal": "no number",
+        "blockedKeys": [b64("/agent/bad")]}))
     for key, version in {"bad": f"Version 1, revision {old}", "good": "This value"}.items():
         page.open(f"#/keys?key=/agent/{key}")
         page.shows(".readers", f"{version}\nnode")

@@ -64,10 +64,10 @@ actor KVQueries {
     /// The revision at which a session or an agent was last seen to end.
     private var lastEndRevision: Int64 = 0
 
-    init(_ store: KVStore, as subscriber: Subscriber?, probe: ContactProbe, log: Logger) {
-        self.subscriber = subscriber
-        subscriptions = subscriber.map { KVSubscriptions(store.client, as: $0, log: log) }
-        index = KVIndex(servesRollouts: subscriber != nil)
+    init(_ store: KVStore, as publisher: StatusPublisher?, probe: ContactProbe, log: Logger) {
+        subscriber = publisher?.subscriber
+        subscriptions = publisher.map { KVSubscriptions(store.client, $0, log: log) }
+        index = KVIndex(servesRollouts: publisher != nil)
         watches = KVWatches(store.client, fallback: store.exposed.intervals(under: []), log: log)
         self.store = store
         self.probe = probe

@@ -33,17 +33,15 @@ actor KVSubscriptions {
     private static let retryInterval: Duration = .seconds(5)
 
     private let client: KVClient
-    private let subscriber: Subscriber
     private let publisher: StatusPublisher
     private let log: Logger
     private var subscriptions: [KVSelection: Subscription] = [:]
     /// The last logged problem, so that retries do not log it again.
     private var loggedProblem: String?
 
-    init(_ client: KVClient, as subscriber: Subscriber, log: Logger) {
+    init(_ client: KVClient, _ publisher: StatusPublisher, log: Logger) {
         self.client = client
-        self.subscriber = subscriber
-        publisher = StatusPublisher(client, of: subscriber)
+        self.publisher = publisher
         self.log = log
     }
 
@@ -74,8 +72,8 @@ actor KVSubscriptions {
         }
         let isKey: Bool = selection.kind == .key
         let reporter = SubscriberStatusReporter(
-            client, of: subscriber, range: String(decoding: selection.key, as: UTF8.self),
-            isKey: isKey, reader: isKey ? "Consul key" : "Consul prefix", publisher: publisher)
+            client, range: String(decoding: selection.key, as: UTF8.self),
+            isKey: isKey, reader: isKey ? "Consul key" : "Consul prefix", publisher)
         return Subscription(reporter: reporter, status: status, readRevision: 0)
     }
 

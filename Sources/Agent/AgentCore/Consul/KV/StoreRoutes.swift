@@ -15,21 +15,20 @@ struct StoreRoutes: Sendable {
 
     init(
         _ client: KVClient, _ settings: AgentSettings, _ access: ConsulAccess,
-        monitor: HealthMonitor, registrar: Registrar, log: Logger
+        monitor: HealthMonitor, registrar: Registrar, publisher: StatusPublisher, log: Logger
     ) {
         let node: String = settings.machine.node
         let own = [settings.instances.prefix, settings.storedPrefix, settings.recordsPrefix]
         let exposed = ExposedKeys(
             allowed: access.keyPrefixes, hidden: access.hiddenPrefixes + own.compactMap { $0 })
         let store = KVStore(client: client, exposed: exposed, registrar: registrar)
-        let subscriber: Subscriber? =
-            access.servesRollouts ? Subscriber(name: node, labels: settings.labels) : nil
         let sessionStore = SessionStore(store, node: node, instances: settings.instances)
         let readableKey: [UInt8] = Array(settings.instances.prefix.utf8)
         probe = ContactProbe(read: { (timeout) throws(KVClientError) in
             try await client.confirmLeader(reading: readableKey, timeout: timeout)
         })
-        queries = KVQueries(store, as: subscriber, probe: probe, log: log)
+        queries = KVQueries(
+            store, as: access.servesRollouts ? publisher : nil, probe: probe, log: log)
         keys = KVRoutes(sessions: sessionStore, queries: queries)
         transactions = TxnRoute(sessions: sessionStore)
         sessions = SessionRoutes(

@@ -85,6 +85,8 @@ struct martlet_guard_options {
     /// Gives the guard and the command a new process group each. The guard then survives a KILL to
     /// either of the other groups, and the command can name its group by its own process ID.
     bool has_own_group;
+    /// The descriptor that becomes the command's stderr.
+    int error_descriptor;
 };
 
 /// The guard's exit code if the deadline has made it kill a process.

@@ -2,7 +2,6 @@ import EtcdWire
 import FoundationEssentials
 import KVClient
 import KVRollouts
-import MartletChanges
 
 /// Compares the values that readers run with those of one revision. Revisions alone say too little:
 /// a reader reports nothing if a key is written again with its value.
@@ -14,46 +13,90 @@ struct ValueComparison {
         var staged: Set<Data> = []
         /// Why other keys may differ too.
         var doubt: String?
+        /// The keys that were written later, perhaps with the same value.
+        var suspects: [Data] = []
+        /// The reader's values of `keys`, as far as they are known.
+        var values: [Data: Reader.Value] = [:]
+
+        mutating func add(_ key: Data, having value: Data?) {
+            keys.append(key)
+            values[key] = value.map(Reader.Value.present) ?? .absent
+        }
     }
 
-    private struct Question: Hashable {
-        let start: [UInt8]
-        let end: [UInt8]
-        var version: ReaderReport.Version?
+    /// What is known of one range.
+    private struct Known {
+        var pairs: [Data: Etcd.KeyValue]?
+        var answers: [ReaderReport.Version: Difference] = [:]
+        /// The last revision with the same values as an earlier one.
+        var equivalents: [Int64: Int64] = [:]
+        var changes: RecordedChanges?
     }
 
     /// Up to this many revisions of a range are read one by one. That is cheaper than the range's events,
     /// for which the server scans all changes of the store.
     private static let maxSingleReads: Int = 8
 
-    private let client: KVClient
-    private let revision: Int64
-    private var current: [Question: [Data: Etcd.KeyValue]] = [:]
-    private var answers: [Question: Difference] = [:]
-    /// For each range, the last revision with the same values as an earlier one.
-    private var equivalents: [Question: [Int64: Int64]] = [:]
+    let revision: Int64
+    /// The first missing permission.
+    private(set) var denial: KVClientError?
+    private let store: any KeyStore
+    private var ranges: [KeyRange: Known] = [:]
     private var compactedRevision: Int64 = 0
-    private var changeHistories: [Question: RecordedChanges] = [:]
 
-    init(_ client: KVClient, at revision: Int64) {
-        self.client = client
+    init(_ store: any KeyStore, at revision: Int64) {
+        self.store = store
         self.revision = revision
+    }
+
+    /// Whether a restore has taken back a key that was compared. It leaves a version that is too old to be
+    /// a later write, or a missing key without the history that would show its deletion.
+    func hasGoneBack() async throws(KVClientError) -> Bool {
+        for (range, known) in ranges {
+            guard let pairs = known.pairs else { continue }
+            let now: [Data: Etcd.KeyValue] = try await read(range, at: 0)
+            if now.contains(where: {
+                $1.modRevision <= revision && pairs[$0]?.modRevision != $1.modRevision
+            }) {
+                return true
+            }
+            guard let missing = pairs.keys.first(where: { now[$0] == nil }) else { continue }
+            let history: KeyHistory = try await store.history(
+                of: .key([UInt8](missing)), since: revision + 1)
+            if history.events.isEmpty { return true }
+        }
+        return false
+    }
+
+    mutating func value(of key: Data, in version: ReaderReport.Version) async throws(KVClientError)
+        -> Reader.Value
+    {
+        let range: KeyRange = .key([UInt8](key))
+        let difference: Difference = try await difference(of: version, in: range)
+        guard difference.keys.isEmpty, difference.doubt == nil else {
+            return difference.values[key] ?? .unknown
+        }
+        do throws(KVClientError) {
+            return try await currentPairs(range)[key].map { .present($0.value) } ?? .absent
+        } catch {
+            guard error.kind == .refused(.permissionDenied) else { throw error }
+            return .unknown
+        }
     }
 
     /// Prepares for questions about these revisions. Readers that have started one after the other report
     /// different revisions, although the range has not changed between most of them.
     mutating func expect(_ revisions: [Int64], in range: KeyRange) async throws(KVClientError) {
-        let question = Question(start: range.start, end: range.end)
-        var known: [Int64: Int64] = equivalents[question] ?? [:]
+        var known: [Int64: Int64] = ranges[range]?.equivalents ?? [:]
         let new: [Int64] = Set(revisions).filter { 0 < $0 && $0 < revision && known[$0] == nil }
             .sorted()
         guard new.count > Self.maxSingleReads else { return }
         let history: KeyHistory
         do throws(KVClientError) {
-            history = try await client.history(of: range, since: new[0])
+            history = try await store.history(of: range, since: new[0])
         } catch {
             guard error.kind == .refused(.permissionDenied) else { throw error }
-            equivalents[question] = known.merging(new.map { ($0, $0) }) { $1 }
+            ranges[range, default: Known()].equivalents = known.merging(new.map { ($0, $0) }) { $1 }
             return
         }
         compactedRevision = max(compactedRevision, history.compactedRevision)
@@ -63,7 +106,7 @@ struct ValueComparison {
             known[past] =
                 past < compactedRevision ? past : min((changes.first ?? .max) - 1, revision)
         }
-        equivalents[question] = known
+        ranges[range, default: Known()].equivalents = known
     }
 
     /// A version after the revision of the comparison differs only by its staged values.
@@ -73,21 +116,21 @@ struct ValueComparison {
         var version: ReaderReport.Version = reported
         // Staged values are outside of the range, so only the exact revision has them.
         if version.rollouts.isEmpty,
-            let same = equivalents[Question(start: range.start, end: range.end)]?[version.revision]
+            let same = ranges[range]?.equivalents[version.revision]
         {
             version = ReaderReport.Version(revision: same)
         }
-        let question = Question(start: range.start, end: range.end, version: version)
-        if let known = answers[question] { return known }
+        if let known = ranges[range]?.answers[version] { return known }
         var answer: Difference
         do throws(KVClientError) {
             answer = try await compare(version, range)
         } catch {
             guard error.kind == .refused(.permissionDenied) else { throw error }
+            denial = denial ?? error
             answer = Difference(doubt: "you may not read its keys")
         }
         answer.keys.sort { $0.precedes($1) }
-        answers[question] = answer
+        ranges[range, default: Known()].answers[version] = answer
         return answer
     }
 
@@ -103,10 +146,13 @@ struct ValueComparison {
         do throws(KVClientError) {
             let staged: [Data: Data] = try await stagedValues(of: version, in: range)
             let then: [Data: Etcd.KeyValue] = try await pairs(range, at: version.revision, now)
-            let keys: [Data] = Set(now.keys).union(then.keys).union(staged.keys).filter {
-                staged[$0] ?? then[$0]?.value != now[$0]?.value
+            var result = Difference()
+            for key in Set(now.keys).union(then.keys).union(staged.keys) {
+                let own: Data? = staged[key] ?? then[key]?.value
+                if own != now[key]?.value { result.add(key, having: own) }
             }
-            return Difference(keys: keys, staged: Set(staged.keys).intersection(keys))
+            result.staged = Set(staged.keys).intersection(result.keys)
+            return result
         } catch {
             guard error.kind == .refused(.outOfRange) else { throw error }
             guard error.matches(.compacted) else {
@@ -120,8 +166,7 @@ struct ValueComparison {
     private mutating func currentPairs(_ range: KeyRange) async throws(KVClientError)
         -> [Data: Etcd.KeyValue]
     {
-        let question = Question(start: range.start, end: range.end)
-        if let known = current[question] { return known }
+        if let known = ranges[range]?.pairs { return known }
         let pairs: [Data: Etcd.KeyValue]
         do throws(KVClientError) {
             pairs = try await read(range, at: revision)
@@ -130,7 +175,7 @@ struct ValueComparison {
             guard error.kind == .refused(.outOfRange) else { throw error }
             pairs = try await read(range, at: 0)
         }
-        current[question] = pairs
+        ranges[range, default: Known()].pairs = pairs
         return pairs
     }
 
@@ -143,7 +188,7 @@ struct ValueComparison {
             var request: Etcd.RangeRequest = .keys(range)
             request.revision = past
             request.countOnly = true
-            if try await client.range(request).count == now.count { return now }
+            if try await store.range(request).count == now.count { return now }
         }
         return try await read(range, at: past)
     }
@@ -152,8 +197,9 @@ struct ValueComparison {
         -> [Data: Etcd.KeyValue]
     {
         var pairs: [Data: Etcd.KeyValue] = [:]
-        var scan = RangeScan(client, range, revision: revision)
-        while let page = try await scan.next() { for pair in page { pairs[pair.key] = pair } }
+        for pair in try await store.state(of: range, revision: revision, keysOnly: false).pairs {
+            pairs[pair.key] = pair
+        }
         // Statuses are no configuration, even for a reader of all keys.
         return pairs.filter { !$0.key.starts(with: ReservedKeys.instances) }
     }
@@ -164,8 +210,8 @@ struct ValueComparison {
         guard !version.rollouts.isEmpty else { return [:] }
         var pairs: [Etcd.KeyValue] = []
         for part in [.prefix(ReservedKeys.rolloutRecords), Rollout.valueRange(range)] {
-            var scan = RangeScan(client, part, revision: version.revision)
-            while let page = try await scan.next() { pairs += page }
+            pairs += try await store.state(of: part, revision: version.revision, keysOnly: false)
+                .pairs
         }
         var prefixes: [[UInt8]] = []
         var values: [Data: Data] = [:]
@@ -184,16 +230,18 @@ struct ValueComparison {
     private mutating func recordedChanges(_ range: KeyRange, _ now: [Data: Etcd.KeyValue])
         async throws(KVClientError) -> RecordedChanges
     {
-        let question = Question(start: range.start, end: range.end)
-        if let known = changeHistories[question] { return known }
+        if let known = ranges[range]?.changes { return known }
         var records: [Etcd.ChangeRecord] = []
         do throws(KVClientError) {
-            records = try await client.changeHistory(of: range).changes
+            records = try await store.changeHistory(of: range, keysOnly: false).changes
         } catch {
             guard error.kind == .refused(.unimplemented) else { throw error }
         }
-        let changes = RecordedChanges(records.filter { $0.kv.modRevision <= revision }, now: now)
-        changeHistories[question] = changes
+        let events: [Etcd.Event] = try await store.history(of: range).events
+        let changes = RecordedChanges(
+            records.filter { $0.kv.modRevision <= revision },
+            events.filter { $0.kv.modRevision <= revision }, now: now)
+        ranges[range, default: Known()].changes = changes
         return changes
     }
 }

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import kvctl
+@testable import MartletChanges
 
 @Suite("Readers that leave during a wait")
 struct DeparturesTests {
@@ -11,7 +11,8 @@ struct DeparturesTests {
                 Array(repeating: (name: "web", label: $0), count: count)
             }
             departures.observe(
-                present: Departures.processCounts(statuses), pending: isPending ? ["web"] : [])
+                present: Departures.processCounts(statuses), pending: isPending ? ["web"] : [],
+                now: .now)
         }
         return departures.names
     }

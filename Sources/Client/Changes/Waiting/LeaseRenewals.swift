@@ -1,7 +1,7 @@
 import KVClient
 import KVRollouts
 
-/// Finds out whether subscribers are alive. A status outlives a crash until its lease expires, so
+/// Finds out whether readers are alive. A status outlives a crash until its lease expires, so
 /// only a renewal shows that.
 enum LeaseRenewals {
     private static let pollInterval: Duration = .milliseconds(500)
@@ -12,21 +12,22 @@ enum LeaseRenewals {
 
     /// Waits until each lease is renewed or has ended. Returns those that have expired, as opposed
     /// to those that a shutdown has revoked.
-    static func expired(among leases: Set<Int64>, _ client: KVClient) async throws -> Set<Int64> {
+    static func expired(among leases: Set<Int64>, _ store: any KeyStore) async throws -> Set<Int64>
+    {
         var open: Set<Int64> = Set(leases.subtracting([0]).prefix(maxLeases))
         // By Raft term and lease, because a new leader extends all leases.
         var firstExpiries: [UInt64: [Int64: ContinuousClock.Instant]] = [:]
         var expired: Set<Int64> = []
         while true {
             for lease in open {
-                let response = try await client.leaseTimeToLive(lease)
+                let response = try await store.leaseTimeToLive(lease, keys: false)
                 let ttl: Int64 = response.ttl
                 let term: UInt64 = response.header.raftTerm
                 let expiry: ContinuousClock.Instant = .now + .seconds(ttl)
                 let first: ContinuousClock.Instant = firstExpiries[term]?[lease] ?? expiry
                 firstExpiries[term, default: [:]][lease] = first
                 let hasEnded: Bool = ttl < 0
-                let isForeign: Bool = ttl > 2 * SubscriberStatusReporter.ttlSeconds
+                let isForeign: Bool = ttl > StatusPublisher.maxTTLSeconds
                 if hasEnded, .now > first - imprecision { expired.insert(lease) }
                 if hasEnded || isForeign || expiry > first + imprecision { open.remove(lease) }
             }

@@ -9,11 +9,11 @@ struct Departures {
     private var firstCounts: [String: Int] = [:]
     private var pending: Set<String> = []
     private var deadlines: [String: ContinuousClock.Instant] = [:]
+    /// As of the last observation.
+    private(set) var isAwaitingReturn: Bool = false
 
     /// The readers that may still run older values, although they are not on record.
     var names: [String] { deadlines.keys.sorted() }
-
-    var isAwaitingReturn: Bool { deadlines.values.contains { .now < $0 } }
 
     /// The number of processes with each name. A process has one status for each label.
     static func processCounts(_ statuses: [(name: String, label: String)]) -> [String: Int] {
@@ -25,13 +25,16 @@ struct Departures {
     /// - Parameters:
     ///   - present: the `processCounts` of the readers.
     ///   - pending: those of them that are not up to date.
-    mutating func observe(present: [String: Int], pending: Set<String>) {
+    mutating func observe(
+        present: [String: Int], pending: Set<String>, now: ContinuousClock.Instant
+    ) {
         firstCounts.merge(present) { first, _ in first }
         for name in exchange(&self.pending, with: pending) {
-            deadlines[name] = .now + Self.returnLimit
+            deadlines[name] = now + Self.returnLimit
         }
         deadlines = deadlines.filter {
             present[$0.key, default: 0] < firstCounts[$0.key, default: 1]
         }
+        isAwaitingReturn = deadlines.values.contains { now < $0 }
     }
 }
