@@ -33,7 +33,8 @@ def sent_bytes(port: int) -> float:
 def measure(kvctl: list[str], port: int, count: int) -> None:
     app, key = f"app{count}", f"/app{count}/value"
     subprocess.run([*kvctl, "put", key, "old"], check=True, capture_output=True)
-    command = [*kvctl, "run", f"/{app}/", "--app", app, "--", "sh", "-c", "echo; exec sleep 3600"]
+    command = [*kvctl, "run", f"/{app}/", "--app", app, "--max-unavailable", "25%", "--",
+               "sh", "-c", "echo; exec sleep 3600"]
     instances: list[subprocess.Popen[bytes]] = []
     try:
         for _ in range(count):

@@ -1,15 +1,5 @@
 import Glibc
 
-/// This machine's host name.
-enum HostName {
-    static var current: String {
-        var name = [CChar](repeating: 0, count: 256)
-        guard gethostname(&name, name.count - 1) == 0 else { return "" }
-        return String(
-            decoding: name.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
-    }
-}
-
 /// The default of `--state`.
 enum StateDirectory {
     static var defaultPath: String {

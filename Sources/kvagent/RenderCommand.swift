@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVDiscovery
+import KVRollouts
 import MartletAgentCore
 import MartletClientCommand
 

@@ -249,8 +249,7 @@ struct RunCommand: AsyncParsableCommand {
         settings.storedPrefix =
             configKeys.isEmpty ? nil : configKeys.replacing("{node}", with: node)
         settings.trustsStore = trustStore
-        settings.failureWording = FailureWording(
-            host: HostName.current, includesOutput: reportStderr)
+        settings.failureWording = FailureWording(includesOutput: reportStderr)
         settings.labels = try labels(of: node)
         settings.instances = InstanceKeys(prefix: instances)
         settings.ttlSeconds = ttl.duration.components.seconds

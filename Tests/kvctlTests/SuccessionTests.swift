@@ -57,6 +57,17 @@ struct SuccessionTests {
         #expect(!fills())
     }
 
+    @Test("after a reboot, an instance without a name replaces one of its host")
+    func reboot() {
+        var state = Application(revision: 9)
+        state.instances["new"] = (.init(name: "a:7", state: .ready), 9)
+        for name in ["a:5", "b:5", "a"] {
+            state.traces[name] = .init(name: name, prefixes: [], lease: 1)
+        }
+        var succession = Succession(id: "new", name: "a:7", ttl: .seconds(10))
+        #expect(succession.candidates(in: state, at: .zero).map(\.name) == ["a:5"])
+    }
+
     @Test("an instance that returns replaces only its namesake")
     func namesake() {
         #expect(replaced([["2": 2, "3": 3, "9": 4], ["3": 3, "9": 4]], name: "a") == ["a"])

@@ -86,7 +86,7 @@ def is_change_stopped(view: View) -> bool:
 
 def _is_trace(name: str) -> bool:
     """A killed reader's trace outlasts its status by a day."""
-    return name.endswith("#trace)")
+    return name.endswith(("#trace)", ":trace)"))
 
 
 def _report(keys: Keys, subscriber: str, prefix: str) -> Key | None:

@@ -28,8 +28,7 @@ package struct AgentSettings: Sendable {
     /// True for `--once` and `--dry-run`. Such a run reports no status, and ignores earlier texts of the
     /// templates and what a reload command does to its files.
     package var isOneShot: Bool = false
-    /// Nil to name the node as the host, and to leave out the output of commands.
-    package var failureWording: FailureWording?
+    package var failureWording: FailureWording = FailureWording(includesOutput: false)
     /// True for a one-shot run while an agent owns the state directory. It leaves the caches and the
     /// node's reports to that agent.
     package var isBesideAgent: Bool = false

@@ -12,18 +12,16 @@ package struct FailureWording: Sendable {
     private static let maxLines: Int = 5
     private static let maxCharacters: Int = 500
 
-    private let host: String
     private let includesOutput: Bool
 
-    package init(host: String, includesOutput: Bool) {
-        self.host = host
+    package init(includesOutput: Bool) {
         self.includesOutput = includesOutput
     }
 
     package func text(_ reason: String, output: String) -> String {
         let lines: [Substring] = output.split(whereSeparator: \.isNewline).suffix(Self.maxLines)
         let tail: Substring = lines.joined(separator: " | ").suffix(Self.maxCharacters)
-        return "\(reason); see the log of process \(getpid()) on \(host)"
+        return "\(reason); see the log of process \(getpid()) on \(HostName.current)"
             + (includesOutput && !tail.isEmpty ? Self.outputMark + tail : "")
     }
 }

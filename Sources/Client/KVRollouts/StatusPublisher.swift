@@ -187,9 +187,15 @@ package final class StatusPublisher: Sendable {
             signal.yield()
         }
         let trace = KeyReconciler(client, ttlSeconds: Self.traceSeconds, isManaged: nil)
-        let task = Task { [weak self] in
+        let task = Task { [weak self, client, subscriber, ttlSeconds] in
             async let _ = alive.run()
             async let _ = trace.run()
+            guard await alive.firstStatus(where: { $0.writeCount > 0 }) != nil else { return }
+            let predecessors: Predecessors? = await Predecessors(of: subscriber.name, client)
+            async let _ = Self.replace(predecessors, after: .seconds(ttlSeconds), trace) {
+                [weak self] in
+                self?.state.withLock { Set($0.traces.values.map(\.label)) } ?? []
+            }
             var lease: Int64 = 0
             for await _ in signals {
                 guard let status = await alive.firstStatus(where: { $0.isSettled }) else { return }
@@ -201,6 +207,19 @@ package final class StatusPublisher: Sendable {
             }
         }
         return Leases(alive: alive, trace: trace, signal: signal, task: task)
+    }
+
+    /// The status of a process that was killed just before the start expires only later.
+    private static func replace(
+        _ predecessors: Predecessors?, after ttl: Duration, _ trace: KeyReconciler,
+        labels: @Sendable () -> Set<String>
+    ) async {
+        guard let predecessors,
+            await trace.firstStatus(where: { $0.isSettled && $0.writeCount > 0 }) != nil
+        else { return }
+        await predecessors.forget(withLabels: labels())
+        guard (try? await Task.sleep(for: ttl + .seconds(1))) != nil else { return }
+        await predecessors.forget(withLabels: labels())
     }
 
     /// A trace follows its status. A reader that may not report therefore takes no second lease.

@@ -25,7 +25,7 @@ public struct SubscriberStatus: Equatable, Sendable {
     /// Consul clients. Usually empty.
     package var reader: String = ""
     /// Distinguishes the processes that share a name, so that one's success cannot hide another's
-    /// failure. It is empty for an agent.
+    /// failure: the host, a colon and a random number. It is empty for an agent.
     var process: String = ""
     /// Whether `range` is known to be one key.
     package var isKey: Bool = false
@@ -45,14 +45,16 @@ public struct SubscriberStatus: Equatable, Sendable {
     package var isIdle: Bool = false
     /// Whether its failures also show as a stopped change of `kvctl run --app`.
     package var isInApplication: Bool = false
-    /// Whether it has received staged values, and has yet to report on them.
+    /// Whether it has received newer values, and has yet to report on them.
+    package var isApplying: Bool = false
+    /// Whether some of those are staged.
     package var isTrying: Bool = false
     /// The program's prefixes that take precedence over `range`, the strongest last.
     package var laterPrefixes: [String] = []
     /// Nil if a failure or an obstacle holds back the whole range.
     package var blocked: BlockedKeys?
 
-    /// Takes the place of the process in a trace, so that a restart replaces it.
+    /// Takes the place of the random number in a trace, so that a restart on the same host replaces it.
     private static let traceProcess: String = "trace"
 
     /// What the store keeps of the reader after its status has expired.
@@ -60,12 +62,15 @@ public struct SubscriberStatus: Equatable, Sendable {
         var trace = SubscriberStatus(subscriber: subscriber, range: range)
         trace.revision = revision
         trace.reader = reader
-        trace.process = Self.traceProcess
+        trace.process =
+            (process.lastIndex(of: ":").map { process[...$0] } ?? "") + Self.traceProcess
         trace.isKey = isKey
         trace.isInApplication = isInApplication
         trace.laterPrefixes = laterPrefixes
         return trace
     }
+
+    package var traceKey: [UInt8] { trace.key }
 
     /// Whether it has neither applied nor rejected any values yet.
     package var isStarting: Bool { revision == 0 && !isInRollout && failureReason.isEmpty }
@@ -118,6 +123,7 @@ public struct SubscriberStatus: Equatable, Sendable {
         if isUnready { members.append(("unready", .bool(true))) }
         if isIdle { members.append(("idle", .bool(true))) }
         if isInApplication { members.append(("inApp", .bool(true))) }
+        if isApplying { members.append(("applying", .bool(true))) }
         if isTrying { members.append(("trying", .bool(true))) }
         if !laterPrefixes.isEmpty {
             members.append(("later", .array(laterPrefixes.map(JSON.string))))
@@ -137,7 +143,7 @@ public struct SubscriberStatus: Equatable, Sendable {
         }
         // In an array, a trace cannot be taken for the status of a running reader.
         let object: JSON = .object(members)
-        return Array((process == Self.traceProcess ? .array([object]) : object).text.utf8)
+        return Array((process.hasSuffix(Self.traceProcess) ? .array([object]) : object).text.utf8)
     }
 
     private static func json(_ keys: [[UInt8]]) -> JSON {
@@ -200,6 +206,7 @@ public struct SubscriberStatus: Equatable, Sendable {
                     try reader.readArray { reader throws(JSONReader.ParseError) in
                         report.laterPrefixes.append(String(untrusted: try reader.readString()))
                     }
+                case "applying": report.isApplying = try reader.readBool()
                 case "trying": report.isTrying = try reader.readBool()
                 case "unready": report.isUnready = try reader.readBool()
                 case "idle": report.isIdle = try reader.readBool()

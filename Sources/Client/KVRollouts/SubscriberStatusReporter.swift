@@ -72,7 +72,8 @@ public actor SubscriberStatusReporter {
         self.publisher = publisher
         var status = SubscriberStatus(subscriber: publisher.subscriber, range: range)
         status.laterPrefixes = later
-        status.process = String(UInt32.random(in: 0x1000_0000...UInt32.max), radix: 16)
+        status.process =
+            HostName.current + ":" + String(UInt32.random(in: 0x1000_0000...UInt32.max), radix: 16)
         report = status
     }
 
@@ -161,6 +162,7 @@ public actor SubscriberStatusReporter {
         report.isUnready = report.isInRollout && (!program.isReady || isRangeEmptied)
         report.isInApplication = program.isInApplication
         report.isIdle = program.isIdle
+        report.isApplying = deliveries.count > 1 && !program.isInApplication
         report.isTrying = deliveries.dropFirst().contains { !$0.rollouts.isEmpty }
         report.blocked = report.triedRevision > 0 ? program.blocked : nil
     }
@@ -177,7 +179,7 @@ public actor SubscriberStatusReporter {
         if hasChanges || deliveries.isEmpty {
             deliveries.append(Delivery(revision: revision, rollouts: rollouts))
             if deliveries.count > Self.maximumDeliveries { deliveries.removeFirst() }
-            if !rollouts.isEmpty { refresh() }
+            refresh()
         } else {
             deliveries[deliveries.count - 1].rollouts = rollouts
         }

@@ -11,7 +11,9 @@ enum LostReaders {
     private static let maxKeyBytes: Int = 4 << 20
     private static let slash: UInt8 = UInt8(ascii: "/")
     private static let applications: [UInt8] = ReservedKeys.start + "apps/".utf8
-    private static let traceEnd: [UInt8] = Array("#trace)".utf8)
+    private static let traceEnd: [UInt8] = Array("trace)".utf8)
+    /// Those before the part in which a status and its trace differ.
+    private static let separators: [UInt8] = Array("#:".utf8)
 
     static func count(read: Read) -> UInt64 {
         UInt64(lostNamedReaders(read).union(lostInstances(read)).count)
@@ -27,8 +29,8 @@ enum LostReaders {
         where key.last == traceEnd.last {
             let start: Int = key.lastIndex(of: UInt8(ascii: "(")) ?? key.count - 1
             let reader: ArraySlice<UInt8> =
-                key[..<(key[start...].firstIndex(of: traceEnd[0]) ?? key.count - 1)]
-            if key.suffix(traceEnd.count).elementsEqual(traceEnd) {
+                key[..<(key[start...].lastIndex(where: separators.contains) ?? key.count - 1)]
+            if key.dropFirst(reader.count + 1).elementsEqual(traceEnd) {
                 traces.append((reader, lease))
             } else {
                 running.insert(reader)

@@ -30,6 +30,7 @@ import { prefixSpan } from './spans.js';
  * @property {string[]} [blockedPrefixes] And for these prefixes. Both are in Base64.
  * @property {string[]} [later] The prefixes that take precedence over its range, the strongest last.
  * @property {object} [labels]
+ * @property {string} host Empty for an agent. Each host has its own trace.
  * @property {boolean} isTrace A trace is a reduced status, which outlasts a reader that vanishes without leaving.
  * @property {number} createdAt The create revision of its key.
  * @property {number} writtenAt The mod revision of its key.
@@ -57,10 +58,12 @@ function parseReport({ key, value, lease, create_revision: createdAt, mod_revisi
   const record = isTrace ? stored[0] : stored;
   if (label === undefined || !Number.isInteger(record?.revision)) return null;
   const range = record.reader ? label.slice(0, -` (${record.reader})`.length) : label;
-  const reader = String(record.reader ?? '').split('#')[0];
+  const [reader, process = ''] = String(record.reader ?? '').split('#');
+  const host = process.slice(0, process.lastIndexOf(':') + 1);
   const title = keyText(utf8(`${name}/${range}${reader && ` (${reader})`}`));
   return {
-    ...record, name, reader, title, range: utf8(range), lease, isTrace, createdAt: Number(createdAt), writtenAt: Number(writtenAt),
+    ...record, name, reader, host, title, range: utf8(range), lease, isTrace,
+    createdAt: Number(createdAt), writtenAt: Number(writtenAt),
   };
 }
 
@@ -71,10 +74,11 @@ function parseReport({ key, value, lease, create_revision: createdAt, mod_revisi
 function statusesIn(pairs) {
   const all = pairs.map(parseReport).filter(Boolean);
   const reports = all.filter(({ isTrace }) => !isTrace);
-  const live = new Set(reports.map(identityOf));
+  const placeOf = (report) => identityOf(report) + report.host;
+  const live = new Set(reports.map(placeOf));
   // The traces of one process share a lease, and one live status shows that it is not lost.
   const processes = Map.groupBy(all.filter(({ isTrace }) => isTrace), (trace) => trace.lease ?? identityOf(trace));
-  return { reports, lost: [...processes.values()].filter((traces) => !traces.some((trace) => live.has(identityOf(trace)))).flat() };
+  return { reports, lost: [...processes.values()].filter((traces) => !traces.some((trace) => live.has(placeOf(trace)))).flat() };
 }
 
 /**

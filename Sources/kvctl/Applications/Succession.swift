@@ -1,7 +1,7 @@
 import MartletRollingCore
 
 /// Decides, without I/O, which lost instances a new one replaces: all of its own name, or else one
-/// whose status was on record when it joined, and has expired without another write.
+/// of its host, or one whose status was on record when it joined, and has expired without another write.
 ///
 /// The new one may only be the restart of a third. So an instance that was already lost stays so, and
 /// `fillsVacancy` tells whether a third had left in order.
@@ -64,6 +64,17 @@ struct Succession {
         guard namesakes.isEmpty else {
             return namesakes.filter { state.instances[$0.key] == nil }.map(\.value)
         }
-        return hasReplaced ? [] : state.lostInstances.filter { silent.contains($0.name) }
+        guard !hasReplaced else { return [] }
+        return state.lostInstances.filter {
+            silent.contains($0.name) || Self.host(in: $0.name) ?? $0.name == Self.host(in: name)
+        }
+    }
+
+    /// Without `--as`, an instance is named `HOST:PID`, and so has another name after a reboot.
+    private static func host(in name: String) -> String? {
+        guard let colon = name.lastIndex(of: ":"), Int32(name[colon...].dropFirst()) != nil else {
+            return nil
+        }
+        return String(name[...colon])
     }
 }

@@ -72,7 +72,7 @@ struct DeliveryOptions: ParsableArguments {
     /// Call it once, before any command starts.
     func beginReports() throws(CommandFailure) -> FailureWording {
         if reportStderr { try ErrorCapture.begin() }
-        return FailureWording(host: ProcessIdentity.current.host, includesOutput: reportStderr)
+        return FailureWording(includesOutput: reportStderr)
     }
 
     var hasFiles: Bool { env != nil || json != nil || dir != nil }

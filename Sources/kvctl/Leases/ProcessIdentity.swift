@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import KVClient
+import KVRollouts
 import MartletClientCommand
 import MartletSettings
 
@@ -10,9 +11,7 @@ struct ProcessIdentity: Codable {
     let pid: Int32
 
     static var current: ProcessIdentity {
-        var host: [CChar] = Array(repeating: 0, count: 256)
-        gethostname(&host, host.count - 1)
-        return ProcessIdentity(host: String(rawCString: host), pid: getpid())
+        ProcessIdentity(host: HostName.current, pid: getpid())
     }
 
     /// `user@host`; nil if a name has characters that an author may not have.

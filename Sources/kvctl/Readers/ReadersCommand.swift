@@ -140,7 +140,14 @@ struct ReadersCommand: AsyncParsableCommand {
                 "no lost reader is named \(unknown.shellQuoted), so none was forgotten; see: "
                     + globals.connection.suggestion("kvctl readers"))
         }
-        for lease in records.traceLeases(of: lost) { try await client.release(lease: lease) }
+        do throws(KVClientError) {
+            for lease in records.traceLeases(of: lost) { try await client.release(lease: lease) }
+        } catch {
+            guard error.kind == .refused(.permissionDenied) else { throw error }
+            throw CommandFailure(
+                "forgetting a reader needs write permission under martlet/instances/NAME/, and for an "
+                    + "instance under martlet/apps/APP/: \(error)")
+        }
         Output.write(
             globals.printer.result(
                 "forgot \(Words.count(names.count, "reader"))",

@@ -44,9 +44,7 @@ final class RolloutReports {
         self.publisher = publisher
         self.log = log
         isJob = settings.isOneShot
-        wording =
-            settings.failureWording
-            ?? FailureWording(host: settings.machine.node, includesOutput: false)
+        wording = settings.failureWording
     }
 
     var subscriber: Subscriber { publisher.subscriber }

@@ -11,12 +11,14 @@ package struct ReaderRecords: Sendable {
     package struct Stored: Sendable {
         package let status: SubscriberStatus
         package let lease: Int64
+        let traceKey: Data
         let created: Int64
         let written: Int64
 
         init(_ status: SubscriberStatus, in pair: Etcd.KeyValue) {
             self.status = status
             lease = pair.lease
+            traceKey = Data(status.traceKey)
             created = pair.createRevision
             written = pair.modRevision
         }
@@ -94,12 +96,12 @@ package struct ReaderRecords: Sendable {
     package var statuses: some Collection<Stored> { running.values }
 
     /// The traces of the named readers that have vanished without leaving. A process is alive while any
-    /// of its traces has a status, and a successor of the same name takes its place.
+    /// of its traces has a status.
     package var lostTraces: [Stored] {
         guard !traces.isEmpty else { return [] }
-        let present: Set<RolloutProgress.Reader> = Set(running.values.map { .init($0.status) })
+        let present: Set<Data> = Set(running.values.map(\.traceKey))
         let alive: Set<Int64> = Set(
-            traces.values.filter { present.contains(.init($0.status)) }.map(\.lease))
+            traces.filter { present.contains($0.key) }.map(\.value.lease))
         return traces.values.filter { !alive.contains($0.lease) }
     }
 }

@@ -48,6 +48,8 @@ package struct ReaderReport {
     /// It runs a newer version of all keys but these.
     var partial: (blocked: BlockedKeys, tried: Version)?
     var hasStagedValues: Bool = false
+    /// Whether it is busy with newer values.
+    var isApplying: Bool = false
     /// The prefixes that take precedence over its range, the strongest last.
     var laterPrefixes: [Data] = []
 
@@ -147,6 +149,7 @@ extension ReaderReport {
         running = Version(revision: status.revision, rollouts: status.appliedRollouts)
         partial = status.blocked.map { ($0, tried) }
         hasStagedValues = status.isInRollout
+        isApplying = status.isApplying
         laterPrefixes = status.laterPrefixes.map { Data($0.utf8) }
         if !status.failureReason.isEmpty {
             activity =

@@ -121,6 +121,14 @@ package struct ReaderView {
         var reader = Reader(report, lacks: difference.keys)
         let isBehind: Bool = !reader.lacks.allSatisfy(difference.staged.contains)
         let mayBeBehind: Bool = isBehind || difference.doubt != nil
+        // A change and its undo leave no difference, but the reader may be in the middle of them.
+        if report.isApplying, !isBehind, case .following = report.activity,
+            let running = report.running,
+            try await comparison.keysWritten(after: running.revision, in: range).contains(
+                where: scope.contains)
+        {
+            return reader.being(.pending, because: "applying a change")
+        }
         switch report.activity {
         case .lost:
             reader.lacks += difference.suspects.filter(scope.contains)

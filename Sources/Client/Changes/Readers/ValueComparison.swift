@@ -31,6 +31,8 @@ struct ValueComparison {
         /// The last revision with the same values as an earlier one.
         var equivalents: [Int64: Int64] = [:]
         var changes: RecordedChanges?
+        /// The revision of each key's last event, from a first revision on.
+        var writes: (first: Int64, last: [Data: Int64])?
     }
 
     /// Up to this many revisions of a range are read one by one. That is cheaper than the range's events,
@@ -66,6 +68,22 @@ struct ValueComparison {
             if history.events.isEmpty { return true }
         }
         return false
+    }
+
+    /// The keys with a put or a deletion between a revision and that of the comparison.
+    mutating func keysWritten(after past: Int64, in range: KeyRange) async throws(KVClientError)
+        -> [Data]
+    {
+        guard past < revision, denial == nil else { return [] }
+        if ranges[range]?.writes?.first ?? .max > past + 1 {
+            let events: [Etcd.Event] = try await store.history(of: range, since: past + 1).events
+                .filter { $0.kv.modRevision <= revision }
+            ranges[range, default: Known()].writes = (
+                past + 1,
+                Dictionary(events.map { ($0.kv.key, $0.kv.modRevision) }, uniquingKeysWith: max)
+            )
+        }
+        return ranges[range]?.writes?.last.filter { $1 > past }.map(\.key) ?? []
     }
 
     mutating func value(of key: Data, in version: ReaderReport.Version) async throws(KVClientError)

@@ -236,7 +236,7 @@ def lost_readers(martlet: Martlet) -> None:
         kvctl(martlet, f"lease revoke {lease:x}")
 
     def traces() -> int:
-        return kvctl(martlet, "get --prefix martlet/instances/ --keys-only").count("#trace")
+        return kvctl(martlet, "get --prefix martlet/instances/ --keys-only").count("trace)")
 
     def gauge() -> str:
         with urllib.request.urlopen(f"{martlet.endpoint}/metrics", timeout=HANG_SECONDS) as response:
@@ -262,6 +262,16 @@ def lost_readers(martlet: Martlet) -> None:
     kvctl(martlet, f"readers /shop/w {WAIT}", 1)
     kvctl(martlet, "readers --forget-all")
     kvctl(martlet, f"readers /shop/w {WAIT}")
+
+    # A reader replaces a namesake that was killed on another host, which until then is missed.
+    elsewhere = store.call("lease/grant", TTL=3600)["ID"]
+    kvctl(martlet, f"put 'martlet/instances/web//all/ (#far:trace)' '[{{\"reader\":\"#far:trace\"}}]' "
+                   f"--lease {int(elsewhere):x}")
+    assert gauge() == "1" and "web is lost" in kvctl(martlet, "readers /all/")
+    background(martlet, "successor", "watch /all/ --prefix --as web --env other")
+    assert wait_for(lambda: gauge() == "0")
+    scale_to_zero(martlet, "successor")
+    kvctl(martlet, f"put /all/v 1 {WAIT}")
 
     # They return with new traces, and an orderly exit leaves none.
     for name in "files", "proxy":
@@ -313,18 +323,35 @@ def reasons(martlet: Martlet) -> None:
         assert ("; output: no such port: 2" in failure) == (name != "quiet"), failure
         assert "no such port: 2" in martlet.log(name)
     kvctl(martlet, f"rollout retry --app app {WAIT}", 1)
+    # A program keeps its stderr after kvctl has gone.
+    background(martlet, "last", "run /app/ --as last --report-stderr -- "
+                                "sh -c 'trap \"echo last words >&2; exit\" TERM; touch up; sleep 1200 & wait'")
+    assert wait_for(Path("up").exists)
+    martlet.processes["last"].kill()
+    assert wait_for(lambda: "last words" in martlet.log("last"))
     Path("fixed").touch()
     kvctl(martlet, f"rollout retry --app app {WAIT}")
 
 
 def retries(martlet: Martlet) -> None:
-    """A command that succeeds at its first retry fails no wait, and an abort waits for the stable values."""
+    """A command that succeeds at its first retry fails no wait, and an undo and an abort wait for the reader."""
     kvctl(martlet, "put /shop/v 1")
-    background(martlet, "files", "watch /shop/ --prefix --as files --env env -- sh -c '! rm busy && cp env loaded'")
+    command = "while test -e slow; do sleep 0.05; done; ! rm busy && cp env loaded"
+    background(martlet, "files", f"watch /shop/ --prefix --as files --env env -- sh -c '{command}'")
     assert wait_for(lambda: view(martlet) == {"files": ["up_to_date"]})
     Path("busy").touch()
     kvctl(martlet, f"put /shop/v 2 {WAIT}")
     assert Path("loaded").read_text() == "V=2\n"
+
+    # An undo finds the reader in the middle of the change.
+    Path("slow").touch()
+    kvctl(martlet, "put /shop/v 9")
+    assert wait_for(lambda: '"applying":true' in kvctl(martlet, "get --prefix martlet/instances/"))
+    background(martlet, "wait", f"put /shop/v 2 {WAIT}")
+    assert wait_for(lambda: "pending: files" in martlet.log("wait"))
+    Path("slow").unlink()
+    assert result_of(martlet, "wait")[0] == 0 and Path("loaded").read_text() == "V=2\n"
+
     kvctl(martlet, f"rollout start /shop/v 3 --to 100% {WAIT}")
     kvctl(martlet, f"rollout abort /shop/v {WAIT}")
     assert Path("loaded").read_text() == "V=2\n"
