@@ -68,6 +68,18 @@ struct SuccessionTests {
         #expect(succession.candidates(in: state, at: .zero).map(\.name) == ["a:5"])
     }
 
+    @Test("a namesake that was lost on another host stays lost")
+    func otherHost() {
+        var state = Application(revision: 9)
+        state.instances["new"] = (.init(name: "web", state: .ready), 9)
+        for (id, host) in ["new": "a", "old": "a", "far": "b"] {
+            state.traces[id] = .init(name: "web", host: host, prefixes: [], lease: 1)
+        }
+        var succession = Succession(id: "new", name: "web", host: "a", ttl: .seconds(10))
+        #expect(succession.candidates(in: state, at: .zero).map(\.host) == ["a"])
+        #expect(state.lostInstances.map(\.host) == ["b"])
+    }
+
     @Test("an instance that returns replaces only its namesake")
     func namesake() {
         #expect(replaced([["2": 2, "3": 3, "9": 4], ["3": 3, "9": 4]], name: "a") == ["a"])

@@ -1,4 +1,8 @@
-import Glibc
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Darwin
+#endif
 
 /// Words a program's failure for the store, so that whoever waits for the change can find its cause.
 package struct FailureWording: Sendable {

@@ -187,15 +187,17 @@ package final class StatusPublisher: Sendable {
             signal.yield()
         }
         let trace = KeyReconciler(client, ttlSeconds: Self.traceSeconds, isManaged: nil)
-        let task = Task { [weak self, client, subscriber, ttlSeconds] in
+        let task = Task { [weak self, client] in
             async let _ = alive.run()
             async let _ = trace.run()
             guard await alive.firstStatus(where: { $0.writeCount > 0 }) != nil else { return }
-            let predecessors: Predecessors? = await Predecessors(of: subscriber.name, client)
-            async let _ = Self.replace(predecessors, after: .seconds(ttlSeconds), trace) {
-                [weak self] in
-                self?.state.withLock { Set($0.traces.values.map(\.label)) } ?? []
-            }
+            let first: SubscriberStatus? = self?.state.withLock { $0.traces.values.first }
+            let earlier: Etcd.KeyValue? =
+                if let first { try? await client.range(.keys(.key(first.key))).kvs.first } else {
+                    nil
+                }
+            async let _ = Self.revoke(
+                earlier?.lease, isOnlyHolder: first?.host == nil, onceReplacedBy: trace, client)
             var lease: Int64 = 0
             for await _ in signals {
                 guard let status = await alive.firstStatus(where: { $0.isSettled }) else { return }
@@ -209,17 +211,20 @@ package final class StatusPublisher: Sendable {
         return Leases(alive: alive, trace: trace, signal: signal, task: task)
     }
 
-    /// The status of a process that was killed just before the start expires only later.
-    private static func replace(
-        _ predecessors: Predecessors?, after ttl: Duration, _ trace: KeyReconciler,
-        labels: @Sendable () -> Set<String>
+    /// The trace of a killed predecessor on this host is overwritten, which would leave its lease empty
+    /// for a day. Finding that lease needs the optional read permission.
+    ///
+    /// - Parameter isOnlyHolder: whether no other process can have this name, so that the lease's other
+    ///   traces are obsolete too.
+    private static func revoke(
+        _ lease: Int64?, isOnlyHolder: Bool, onceReplacedBy trace: KeyReconciler, _ client: KVClient
     ) async {
-        guard let predecessors,
+        guard let lease,
             await trace.firstStatus(where: { $0.isSettled && $0.writeCount > 0 }) != nil
         else { return }
-        await predecessors.forget(withLabels: labels())
-        guard (try? await Task.sleep(for: ttl + .seconds(1))) != nil else { return }
-        await predecessors.forget(withLabels: labels())
+        let isEmpty: Bool =
+            (try? await client.leaseTimeToLive(lease, keys: true))?.keys.isEmpty == true
+        if isEmpty || isOnlyHolder { _ = try? await client.leaseRevoke(lease) }
     }
 
     /// A trace follows its status. A reader that may not report therefore takes no second lease.

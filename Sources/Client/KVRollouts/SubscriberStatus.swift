@@ -62,8 +62,7 @@ public struct SubscriberStatus: Equatable, Sendable {
         var trace = SubscriberStatus(subscriber: subscriber, range: range)
         trace.revision = revision
         trace.reader = reader
-        trace.process =
-            (process.lastIndex(of: ":").map { process[...$0] } ?? "") + Self.traceProcess
+        trace.process = (host.map { $0 + ":" } ?? "") + Self.traceProcess
         trace.isKey = isKey
         trace.isInApplication = isInApplication
         trace.laterPrefixes = laterPrefixes
@@ -71,6 +70,9 @@ public struct SubscriberStatus: Equatable, Sendable {
     }
 
     package var traceKey: [UInt8] { trace.key }
+
+    /// Nil for an agent.
+    package var host: String? { process.lastIndex(of: ":").map { String(process[..<$0]) } }
 
     /// Whether it has neither applied nor rejected any values yet.
     package var isStarting: Bool { revision == 0 && !isInRollout && failureReason.isEmpty }

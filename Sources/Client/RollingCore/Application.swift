@@ -127,6 +127,8 @@ package struct Application: Sendable {
     /// What the store keeps of an instance for up to a day after its status has expired.
     package struct Trace: Equatable, Sendable {
         package let name: String
+        /// Nil for an instance of 0.11.0.
+        package let host: String?
         /// A later one overrides an earlier one.
         package let prefixes: [Prefix]
         /// The `seen` of its last status that was `ready`.
@@ -136,14 +138,21 @@ package struct Application: Sendable {
         package let lease: Int64
 
         package init(
-            name: String, prefixes: [Prefix], revision: Int64? = nil, written: Int64 = 0,
+            name: String, host: String? = nil, prefixes: [Prefix], revision: Int64? = nil,
+            written: Int64 = 0,
             lease: Int64
         ) {
             self.name = name
+            self.host = host
             self.prefixes = prefixes
             self.revision = revision
             self.written = written
             self.lease = lease
+        }
+
+        /// Whether an instance of this name on this host takes its place.
+        package func isContinued(by name: String, on host: String?) -> Bool {
+            name == self.name && (host == self.host || host == nil || self.host == nil)
         }
     }
 
@@ -184,11 +193,14 @@ package struct Application: Sendable {
         instances.compactMap { $0.key == id ? nil : $0.value.status }
     }
 
-    /// The instances that have vanished without leaving, and have no successor of their name.
+    /// The instances that have vanished without leaving, and have no successor of their name and host.
     package var lostInstances: [Trace] {
-        let names: Set<String> = Set(instances.values.map(\.status.name))
-        return traces.filter { instances[$0.key] == nil && !names.contains($0.value.name) }.values
-            .sorted { ($0.name, $0.lease) < ($1.name, $1.lease) }
+        traces.filter { id, trace in
+            instances[id] == nil
+                && !instances.contains {
+                    trace.isContinued(by: $1.status.name, on: traces[$0]?.host)
+                }
+        }.values.sorted { ($0.name, $0.lease) < ($1.name, $1.lease) }
     }
 
     /// The proven version that a new instance starts with; nil for the newest values.

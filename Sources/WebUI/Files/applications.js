@@ -63,11 +63,15 @@ export async function readApplications(signal) {
     }
     // The keys are in order, so the status has been read.
     if (kind === 'options' && statuses.has(`${name}/${id}`)) statuses.get(`${name}/${id}`).options = record;
-    else if (kind === 'options' && typeof record.name === 'string'
-      && !application.instances.some((each) => each.name === record.name)) application.lost.push(record);
+    else if (kind === 'options' && typeof record.name === 'string') application.lost.push(record);
     if (kind === 'proven' && record.isOpen) {
       application.changed.push({ prefix: key.subarray(root.length + 'proven/'.length), revision: Number(record.revision) });
     }
+  }
+  // An instance takes the place of those with its name and host.
+  for (const application of applications.values()) {
+    application.lost = application.lost.filter(({ name, host }) => !application.instances.some((each) =>
+      each.name === name && (!host || !each.options?.host || each.options.host === host)));
   }
   return [...applications.values()].filter(({ instances, lost, failure }) => instances.length + lost.length > 0 || failure);
 }

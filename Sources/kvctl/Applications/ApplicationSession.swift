@@ -39,13 +39,14 @@ actor ApplicationSession {
         self.keys = keys
         self.registration = registration
         options = ApplicationKeys.Options(
-            name: name, prefixes: prefixes.map { Data($0) },
+            name: name, host: HostName.current, prefixes: prefixes.map { Data($0) },
             put: registration.put.map { Data($0.key) })
         let ttl: Int64 = registration.ttl.seconds
         publisher =
             named.flatMap { $0.ttlSeconds == ttl ? $0 : nil }
             ?? StatusPublisher(client, of: Subscriber(name: name), ttlSeconds: ttl)
-        succession = Succession(id: id, name: name, ttl: .seconds(registration.ttl.seconds))
+        succession = Succession(
+            id: id, name: name, host: options.host, ttl: .seconds(registration.ttl.seconds))
     }
 
     nonisolated var name: String { options.name }
@@ -55,7 +56,7 @@ actor ApplicationSession {
         let start: ContinuousClock.Instant = .now
         for await state in states {
             for trace in succession.candidates(in: state, at: .now - start) {
-                if trace.name != name {
+                if !succession.continues(trace) {
                     guard let history = try? await keys.membershipHistory(client),
                         !succession.fillsVacancy(in: history)
                     else { return }
@@ -63,7 +64,7 @@ actor ApplicationSession {
                 // Of several new instances, only one succeeds.
                 guard (try? await client.leaseRevoke(trace.lease)) != nil else { continue }
                 succession.hasReplaced = true
-                if trace.name != name { break }
+                if !succession.continues(trace) { break }
             }
         }
     }

@@ -1,7 +1,8 @@
 import MartletRollingCore
 
-/// Decides, without I/O, which lost instances a new one replaces: all of its own name, or else one
-/// of its host, or one whose status was on record when it joined, and has expired without another write.
+/// Decides, without I/O, which lost instances a new one replaces: all of its own name and host. Otherwise it
+/// replaces one: of its host, or one whose status was on record when it joined, and has expired without
+/// another write.
 ///
 /// The new one may only be the restart of a third. So an instance that was already lost stays so, and
 /// `fillsVacancy` tells whether a third had left in order.
@@ -11,14 +12,16 @@ struct Succession {
 
     private let id: String
     private let name: String
+    private let host: String?
     /// A predecessor's status expires at most this long after the new instance has joined.
     private let window: Duration
     private var joined: (time: Duration, revision: Int64)?
-    /// The names of the instances that were on record then, and have been silent since.
+    /// The IDs of the instances that were on record then, and have been silent since.
     private var silent: Set<String> = []
     var hasReplaced: Bool = false
 
-    init(id: String, name: String, ttl: Duration) {
+    init(id: String, name: String, host: String? = nil, ttl: Duration) {
+        self.host = host
         self.id = id
         self.name = name
         window = ttl + Self.slack
@@ -48,25 +51,26 @@ struct Succession {
         return false
     }
 
-    /// The traces to remove. Of those with other names, the first that can be removed is enough.
+    func continues(_ trace: Application.Trace) -> Bool { trace.isContinued(by: name, on: host) }
+
+    /// The traces to remove. Of those that it does not continue, the first that can be removed is enough.
     mutating func candidates(in state: Application, at now: Duration) -> [Application.Trace] {
         guard let own = state.instances[id] else { return [] }
-        if joined == nil { silent = Set(state.instances.values.map(\.status.name)) }
+        if joined == nil { silent = Set(state.instances.keys) }
         let (time, revision): (Duration, Int64) = joined ?? (now, own.written)
         joined = (time, revision)
         guard now - time <= window else { return [] }
-        for other in state.instances.values where other.written > revision {
-            silent.remove(other.status.name)
+        silent.subtract(state.instances.filter { $1.written > revision }.keys)
+        let earlier: [String: Application.Trace] = state.traces.filter {
+            $0.key != id && continues($0.value)
         }
-        let namesakes: [String: Application.Trace] = state.traces.filter {
-            $0.key != id && $0.value.name == name
-        }
-        guard namesakes.isEmpty else {
-            return namesakes.filter { state.instances[$0.key] == nil }.map(\.value)
+        guard earlier.isEmpty else {
+            return earlier.filter { state.instances[$0.key] == nil }.map(\.value)
         }
         guard !hasReplaced else { return [] }
+        let expired: [Application.Trace] = silent.compactMap { state.traces[$0] }
         return state.lostInstances.filter {
-            silent.contains($0.name) || Self.host(in: $0.name) ?? $0.name == Self.host(in: name)
+            expired.contains($0) || Self.host(in: $0.name) ?? $0.name == Self.host(in: name)
         }
     }
 

@@ -22,7 +22,7 @@ extension Diagnosis {
             Finding(
                 check: .changes, verdict: .warning,
                 text:
-                    "lost, and perhaps still serving old values: \(Words.list(lost.map(\.title))). "
+                    "lost, and perhaps still serving old values: \(Reader.titles(of: lost)). "
                     + "Restore their access, or forget those that are gone for good",
                 remedies: [Remedy(Reader.commandToForget(lost))])
         ]

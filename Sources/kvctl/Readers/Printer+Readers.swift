@@ -35,8 +35,8 @@ extension Reader {
         let lost: [Reader] = readers.filter { $0.state == .lost }
         guard !lost.isEmpty else { return nil }
         let (verb, pronoun): (String, String) =
-            lost.count == 1 ? ("is", "it is") : ("are", "they are")
-        return "\(Words.list(lost.map(\.title))) \(verb) lost, and may still serve old values. If "
+            Set(lost.map(\.title)).count == 1 ? ("is", "it is") : ("are", "they are")
+        return "\(Reader.titles(of: lost)) \(verb) lost, and may still serve old values. If "
             + "\(pronoun) gone for good, run: "
             + globals.connection.suggestion(commandToForget(lost))
     }

@@ -19,10 +19,10 @@ struct AgentSafetyTests {
               destination: ../c
               command: cat \(harness.folder.path)/c; exit 4
             """, to: "templates/t.yaml")
-        try harness.start()
+        try harness.start("--report-stderr")
         try await eventually("all three fail: \(harness.log)") {
             let status = try harness.get("/status?text")
-            return ["parseInt", "code 3", "code 4"].allSatisfy {
+            return ["parseInt", "code 3; output", "code 4; output"].allSatisfy {
                 status.contains("\($0): <redacted>")
             }
         }

@@ -118,7 +118,7 @@ private final class Walk {
             "rollout start app --from $DIR/new --to 10%", "rollout widen app --to 50%",
             "rollout promote app --no-require-applied", "put app/ttl 1 --ttl 1h",
             "put martlet/apps/shop/instances/1 unknown", "rollout status --app shop",
-            "rollout retry --app shop", "run app --explain")
+            "rollout retry --app shop", "readers app/n", "run app --explain")
         for line in [
             "put app/b 1", "del app/b", "edit app/c", "txn", "import $DIR/in --prefix app/",
             "undo app", "rollback app --to 1",

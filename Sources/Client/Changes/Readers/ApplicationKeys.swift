@@ -9,13 +9,15 @@ package struct ApplicationKeys: Equatable, Sendable {
     /// An instance's trace, with what the web UI needs of its command line.
     package struct Options: Codable, Sendable {
         package let name: String
+        package let host: String?
         /// A later one overrides an earlier one.
         let prefixes: [Data]
         /// The keys of `--put`, which do not exist while the instance is unavailable.
         let put: [Data]
         package var revision: Int64?
 
-        package init(name: String, prefixes: [Data], put: [Data]) {
+        package init(name: String, host: String, prefixes: [Data], put: [Data]) {
+            self.host = host
             self.name = name
             self.prefixes = prefixes
             self.put = put
@@ -72,7 +74,8 @@ package struct ApplicationKeys: Equatable, Sendable {
             let options: Options? = try? JSONDecoder().decode(Options.self, from: pair.value)
             state.traces[id] = options.map {
                 Application.Trace(
-                    name: $0.name, prefixes: $0.prefixes, revision: $0.revision, written: written,
+                    name: $0.name, host: $0.host, prefixes: $0.prefixes, revision: $0.revision,
+                    written: written,
                     lease: pair.lease)
             }
         case turn(id): state.turns[id] = exists ? written : nil

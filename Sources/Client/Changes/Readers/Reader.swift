@@ -24,7 +24,6 @@ package struct Reader: Sendable {
         case unknown
     }
 
-    static let causeOfLoss: String = "it has vanished, and may still serve old values"
     /// More readers are forgotten together, so that the command stays short.
     private static let maxNamesToForget: Int = 3
 
@@ -74,8 +73,13 @@ package struct Reader: Sendable {
     /// All lost readers, without the keys that they lack.
     package static func lost(in records: ReaderRecords) -> [Reader] {
         Dictionary(grouping: records.lostReports, by: \.identity).values.map { reports in
-            Reader(reports[0], lacks: []).being(.lost, because: causeOfLoss)
+            Reader(reports[0], lacks: []).being(.lost, because: reports[0].causeOfLoss)
         }.sorted { $0.title < $1.title }
+    }
+
+    /// A short list, with each name once.
+    package static func titles(of readers: [Reader]) -> String {
+        Words.list(Set(readers.map(\.title)).sorted())
     }
 
     /// The kvctl command for these lost readers.

@@ -34,7 +34,7 @@ package struct ReaderReport {
         case held(String)
         case rejecting(String, Version)
         /// Revoking the lease forgets it.
-        case lost(lease: Int64)
+        case lost(lease: Int64, host: String?)
     }
 
     package let identity: Identity
@@ -55,7 +55,12 @@ package struct ReaderReport {
 
     /// The lease of a lost reader's trace.
     fileprivate var traceLease: Int64? {
-        if case .lost(let lease) = activity { lease } else { nil }
+        if case .lost(let lease, _) = activity { lease } else { nil }
+    }
+
+    var causeOfLoss: String {
+        let place: String = if case .lost(_, let host?) = activity { " from \(host)" } else { "" }
+        return "it has vanished\(place), and may still serve old values"
     }
 
     func version(of key: Data) -> Version? {
@@ -75,7 +80,8 @@ package struct ReaderReport {
                     identity: Identity(name: trace.name, app: app, instance: "\(trace.lease)"),
                     range: .prefix([UInt8]($0)),
                     running: Version(revision: trace.revision ?? trace.written),
-                    activity: .lost(lease: trace.lease), laterPrefixes: trace.prefixes(after: $0))
+                    activity: .lost(lease: trace.lease, host: trace.host),
+                    laterPrefixes: trace.prefixes(after: $0))
             }
         }
     }
@@ -168,10 +174,10 @@ extension ReaderReport {
     }
 
     fileprivate init(lost trace: ReaderRecords.Stored) {
-        self.init(trace.status, instance: "lost")
+        self.init(trace.status, instance: "\(trace.lease)")
         // One that has applied nothing has started with the values of that time.
         if trace.status.revision == 0 { running = Version(revision: trace.written) }
-        activity = .lost(lease: trace.lease)
+        activity = .lost(lease: trace.lease, host: trace.status.host)
     }
 }
 

@@ -132,7 +132,7 @@ package struct ReaderView {
         switch report.activity {
         case .lost:
             reader.lacks += difference.suspects.filter(scope.contains)
-            return reader.being(.lost, because: Reader.causeOfLoss)
+            return reader.being(.lost, because: report.causeOfLoss)
         case .rejecting(let reason, let tried):
             let since: [Data] = try await comparison.difference(of: tried, in: range).keys
             guard since.filter(scope.contains).allSatisfy(difference.staged.contains) else {

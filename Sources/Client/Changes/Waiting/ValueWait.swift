@@ -229,7 +229,7 @@ package struct ValueWait: Wait {
         throw ChangeError(
             .secret,
             "the values are stored, but a lost reader may still use the old secret in "
-                + "\(Words.list(secrets.map(\.quoted))): \(Words.list(exposed.map(\.title))). "
+                + "\(Words.list(secrets.map(\.quoted))): \(Reader.titles(of: exposed)). "
                 + "Restore its access before you revoke that secret. If it is gone for good, run: "
                 + suggestion(Reader.commandToForget(exposed)))
     }

@@ -193,7 +193,7 @@ def turns(martlet: Martlet) -> None:
     expect(0, "1 1")
     recorded = martlet.kvctl("get", "--prefix", "martlet/apps/shop/options/", "--print-value-only").stdout
     expected = {"name": "web1", "prefixes": ["YXBwLw=="], "put": ["c3ZjL3dlYjE="]}
-    assert expected in map(json.loads, recorded.splitlines()), recorded
+    assert any(expected.items() <= json.loads(line).items() for line in recorded.splitlines()), recorded
     martlet.kvctl("put", "app/v", "bad")
     assert "exit code 3" in expect(1, "bad 1")["failure"]
     instance("web3")

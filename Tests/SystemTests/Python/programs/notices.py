@@ -65,31 +65,39 @@ def waits(martlet: Martlet) -> None:
     martlet.kvctl("put", "app/v", "1")
     enable_users(martlet, pipeline=["app/", APPS + "shop/"])
     martlet.start("web", [martlet.programs / "kvctl", "--endpoints", martlet.endpoint, root, "run", "app/",
-                          "--app=shop", "--max-unavailable=1", "--min-uptime=0", "--ttl=1h", "--", "sleep", "1200"])
+                          "--app=shop", "--max-unavailable=1", "--min-uptime=0", "--ttl=1h",
+                          "--ready-command", 'test "$V" != new', "--", "sleep", "1200"])
     assert wait_for(lambda: wait(root) == 0)
 
+    def wait_during_revert(writer: str, waiter: str, limit: str = "1h") -> int | None:
+        """None if the change has expired before the wait began."""
+        result = martlet.kvctl(writer, "put", "app/v", "new", f"--confirm-within={limit}", "-w", "json", check=False)
+        if result.returncode != 0:
+            return None
+        name = f"wait-{json.loads(result.stdout)['confirmation_id']}"
+        martlet.start(name, [martlet.programs / "kvctl", "--endpoints", martlet.endpoint, waiter,
+                             *f"rollout status --app shop --wait --timeout {HANG_SECONDS}s".split()])
+        assert wait_for(lambda: "up to date" in martlet.log(name))
+        if limit == "1h":
+            martlet.kvctl(root, "confirm", "--revert", json.loads(result.stdout)["confirmation_id"])
+        assert wait_for(lambda: martlet.kvctl(root, "get", "app/v", "--raw").stdout != "new")
+        code = martlet.processes[name].wait(HANG_SECONDS)
+        return code if "0 of 1" in martlet.log(name) else None
+
     for user in root, pipeline:
-        for command in "status app --wait", "status shop --wait", "abort app/v", "promote app/":
+        for command in "status shop --wait", "abort app/v", "promote app/":
             result = martlet.kvctl(user, "rollout", *command.split(), check=False)
             assert result.returncode != 0 and "rollout status --app shop" in result.stderr, result
         assert "--app" not in martlet.kvctl(user, "rollout", "abort", "apple", check=False).stderr
 
         martlet.kvctl(user, "put", "app/v", f"by {user}", "-m", "taken back, not confirmed in time")
         assert wait(user) == 0
-        change = json.loads(martlet.kvctl(user, "put", "app/v", "2", "--confirm-within=1h", "-w", "json").stdout)
-        martlet.kvctl(root, "confirm", "--revert", change["confirmation_id"])
-        assert wait(user) == 1
+        assert wait_during_revert(user, user) == 1
+    assert martlet.kvctl(root, "rollout", "status", "app", "--wait").returncode == 0
 
     # The pipeline may not read the outcome of another user's change.
-    change = json.loads(martlet.kvctl(root, "put", "app/v", "4", "--confirm-within=1h", "-w", "json").stdout)
-    martlet.kvctl(root, "confirm", "--revert", change["confirmation_id"])
-    assert wait(pipeline) == 1
-
-    # The lease can expire before the write.
-    unconfirmed = "put app/v 3 --confirm-within=2s".split()
-    assert wait_for(lambda: martlet.kvctl(root, *unconfirmed, check=False).returncode == 0)
-    assert wait_for(lambda: martlet.kvctl(root, "get", "app/v", "--raw").stdout != "3")
-    assert wait(pipeline) == 1
+    assert wait_during_revert(root, pipeline) == 1
+    assert wait_for(lambda: wait_during_revert(root, pipeline, "2s")) == 1
 
 
 run_scenario(blocked_changes, waits)

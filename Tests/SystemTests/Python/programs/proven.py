@@ -51,10 +51,13 @@ def status(martlet: Martlet) -> dict:
 
 def settle(martlet: Martlet) -> None:
     """Also waits until the proven version has followed."""
-    before = revision(martlet)
+    def records(kind: str) -> list[dict]:
+        text = martlet.kvctl("get", "--prefix", f"martlet/apps/shop/{kind}/", "--print-value-only").stdout
+        return [json.loads(line) for line in text.splitlines()]
+
     martlet.kvctl(*WAIT)
-    read = "get martlet/apps/shop/proven/app/ --print-value-only".split()
-    assert wait_for(lambda: json.loads(martlet.kvctl(*read, check=False).stdout or "{}").get("revision", 0) >= before)
+    seen = min(each["seen"] for each in records("instances"))
+    assert wait_for(lambda: any(not each["isOpen"] and each["revision"] >= seen for each in records("proven")))
 
 
 def stopped(martlet: Martlet) -> str:
@@ -155,9 +158,6 @@ def supervisors(martlet: Martlet) -> None:
     assert wait_for(lambda: "up to date" in martlet.log("wait"))
     martlet.kvctl("lease", "revoke", change["confirmation_id"])
     assert martlet.processes["wait"].wait(HANG_SECONDS) == 1 and "reverted" in martlet.log("wait")
-    change = json.loads(martlet.kvctl("put", "app/a.yml", "v: 3", "--confirm-within=1h", "-w", "json").stdout)
-    martlet.kvctl("lease", "revoke", change["confirmation_id"])
-    stopped(martlet)
     settle(martlet)
 
     # A revert does not fail the wait for a later change.

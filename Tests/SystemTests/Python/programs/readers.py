@@ -263,20 +263,24 @@ def lost_readers(martlet: Martlet) -> None:
     kvctl(martlet, "readers --forget-all")
     kvctl(martlet, f"readers /shop/w {WAIT}")
 
-    # A reader replaces a namesake that was killed on another host, which until then is missed.
+    # A namesake on another host is missed by itself.
     elsewhere = store.call("lease/grant", TTL=3600)["ID"]
     kvctl(martlet, f"put 'martlet/instances/web//all/ (#far:trace)' '[{{\"reader\":\"#far:trace\"}}]' "
                    f"--lease {int(elsewhere):x}")
-    assert gauge() == "1" and "web is lost" in kvctl(martlet, "readers /all/")
-    background(martlet, "successor", "watch /all/ --prefix --as web --env other")
-    assert wait_for(lambda: gauge() == "0")
-    scale_to_zero(martlet, "successor")
-    kvctl(martlet, f"put /all/v 1 {WAIT}")
+    assert gauge() == "1" and "vanished from far" in kvctl(martlet, "readers /all/")
+    kvctl(martlet, "readers --forget web")
 
     # They return with new traces, and an orderly exit leaves none.
     for name in "files", "proxy":
         martlet.processes[name].send_signal(signal.SIGCONT)
     assert wait_for(lambda: traces() == 5)
+    # A restart on the same host takes over a trace, and ends its lease.
+    pairs = json.loads(kvctl(martlet, "get --prefix martlet/instances/files/ -w json"))["kvs"]
+    [lease] = [each["lease"] for each in pairs if base64.b64decode(each["value"]).startswith(b"[")]
+    lose("files")
+    martlet.kill("files")
+    background(martlet, "files", "watch /shop/ --prefix --as files --env env")
+    assert wait_for(lambda: {"ID": str(lease)} not in store.call("lease/leases")["leases"]) and traces() == 5
     for name in "files", "proxy", "web":
         scale_to_zero(martlet, name)
     assert traces() == 0 and gauge() == "0"
