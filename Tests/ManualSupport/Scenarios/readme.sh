@@ -5,7 +5,7 @@ source ./harness.sh
 # also end before every instance has reported that it is held, and before the failed one has recovered.
 normalized() {
     sed -E -e 's/updating +no( +revision)/held yes\1/' \
-        -e 's/by [^ ]+@[^ ]+ \(unverified\)/by AUTHOR/' \
+        -e 's/by [^ ]+@[^ ]+ \(unverified\)/by AUTHOR/; s/process [0-9]+ on [^ ]+/PROCESS/' \
         -e 's/^shop-. +[0-9]+ +(held|waiting)/shop-N N held/; s/(revision |by shop-)[0-9]+/\1N/; s/ +/ /g; s/ $//' >"$1"
     grep -v '^shop-N' "$1"
     sed -n '/^shop-N/p' "$1" | sort

@@ -22,7 +22,9 @@ enum LongRunningAPI: CaseIterable {
     var keyCount: Int {
         switch self {
         case .watch, .follow, .subscriber, .leaderChanges, .instances, .balancer: 0
-        case .session, .lockHolder, .lockWaiter, .registration, .leader, .candidate, .provider: 1
+        case .session, .lockHolder, .lockWaiter, .registration, .leader, .candidate: 1
+        // Its status and its trace.
+        case .provider: 2
         }
     }
 

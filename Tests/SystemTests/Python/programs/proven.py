@@ -248,7 +248,8 @@ def stalls(martlet: Martlet) -> None:
 
     martlet.kvctl("put", "app/v", "crash")
     stopped(martlet)
-    assert markers(martlet, "stopped") == ["web: sh failed with exit code 3"]
+    [marker] = markers(martlet, "stopped")
+    assert marker.startswith("web: sh failed with exit code 3; see the log of process")
     assert status(martlet)["instances"][0]["last_failure"].endswith("exit code 3")
     martlet.kvctl("put", "app/v", "4")
     settle(martlet)

@@ -149,7 +149,7 @@ TABLE = {
         Row("StoredRollout", [draft, "rollout promote {p}"], ABORT, OLD),
         Row("UndoChoice", ["put {p}k1 new", START, "undo {p}"], ABORT, K1),
         Row("UndoChoice", ["put {p}k1 new", START, "undo {p}"], UNDO, OLD, 1),
-        Row("WriteWait", [START, "put {p}k2 other --wait"], ABORT, OLD | {"k2": "other"}),
+        Row("ValueWait", [START, "put {p}k2 other --wait"], ABORT, OLD | {"k2": "other"}),
         Row("ChangeSession+Effects", [START, "put {p}k1 new"], ABORT, K1),
         Row("Promotion", [START, "put {p}k1 other", "rollout promote {p}"], ABORT, OLD | {"k1": "other"}),
         Row("RolloutCommand", [START, interrupted(PROMOTE), "rollout abort {p}"], UNDO, OLD),
