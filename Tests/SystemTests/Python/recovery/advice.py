@@ -135,7 +135,7 @@ TABLE = {
         Row("FailedChange", [instance, "put {p}application-test.yml 'v: ['", ROTATE, STOPPED], UNDO, ROTATED),
         Row("FailedChange", [instance, as_application("k1", "crash"), STOPPED, ROTATE, "put {p}k1 crash2", "del {p}k2",
                              STOPPED], UNDO, ROTATED),
-        Row("ReaderView", [lost_instance, STATUS], "lease revoke [0-9a-f]+", OLD | PROFILES),
+        Row("Reader", [lost_instance, STATUS], r"readers \S+ --app=\S+ --forget=\S+", OLD | PROFILES),
         Row("RollingChange", [instance, "put {p}k1 new", STOPPED], r"rollout retry --app \w+", K1 | PROFILES),
     ],
     "rollouts": [
